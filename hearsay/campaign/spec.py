@@ -80,8 +80,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
         randomize: Vary the options that a live run leaves open; simulated runs always do.
-        fault_pool: Kinds of faults. Random runs get the first and some of the others, or one
-            variant alone.
+        fault_pool: Kinds of faults; a run gets the first and some others, or one variant alone.
         share: The weight by which the matrix shares the time with the others.
         explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
         seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.

@@ -106,7 +106,7 @@ def test_the_export_says_that_it_cuts_a_session(
 def test_an_edited_entry_counts_and_a_broken_one_is_placed(tmp_path: Path) -> None:
     _, edn = exported(run_of("register"), tmp_path)
     text = edn.read_text()
-    edn.write_text(re.sub(r"(:ok, :value \S+) nil", r"\1 -1", text, count=1))
+    edn.write_text(re.sub(r"(:f :read, .* :ok, :value \S+) nil", r"\1 -1", text, count=1))
     reading, verdict = judged(edn)
     assert isinstance(verdict, Invalid)
     assert "edited" in reading.left_out[0][0]

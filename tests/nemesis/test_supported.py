@@ -168,7 +168,7 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
 
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
-    assert catalogue.supported().keys() == SIMULATED.kinds.keys() > {"gossip-cut", "pull-cut"}
+    assert catalogue.supported().keys() == {*SIMULATED.kinds, "clock-failover"}
     assert list(catalogue.left_out(node_names(5))) == ["only on request"]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 

@@ -11,9 +11,10 @@ from hearsay.campaign.spec import choices_of, spec_for, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.driver.planning import plan_faults
+from hearsay.lab.cluster.system import GossipRaft
 from hearsay.runs.options import RunOptions
 
-UNKNOWN = {"failover_time_s": 60}
+UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
 
 
 @pytest.mark.parametrize(

@@ -78,6 +78,7 @@ def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: s
     assert read_options(typed) == expected
     system = f"{__name__}:Bursting"
     matrix = msgspec.convert({"world": "live", "seeds": "1", "system": system, **typed}, Matrix)
+    expected["workload_options"] = {"deletes-percent": 20, "burst": 2}  # The system's default.
     assert combinations(matrix) == [{"workload": "register", "system": system, **expected}]
 
 
