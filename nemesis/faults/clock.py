@@ -84,7 +84,7 @@ class SkewClock(ClockFault, frozen=True, tag="clock:skew"):
         return Skewed(self.offset_ns)
 
     def _words(self) -> str:
-        return f"off by {self.offset_ns / 1e6:+g} ms"
+        return f"off by {self.offset_ns / 1e6:+.10g} ms"
 
 
 class DriftClock(ClockFault, frozen=True, tag="clock:rate"):

@@ -39,6 +39,11 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         "Times are for people. Checks trust only the order of the events of one node.",
         lambda e, _: replace(e, at=e.at + 10**9),
     ),
+    "an entry is described wrongly": Lie(
+        Appended,
+        "The description is for people. Checks compare digests.",
+        lambda e, _: replace(e, session="p99", commands="nothing"),
+    ),
     "a leader commits an entry early, before a majority has it": Lie(
         Persisted,
         "Traces do not order events across nodes. A majority got it later in the same term.",

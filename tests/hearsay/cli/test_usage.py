@@ -121,7 +121,7 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     own = ("clock-failover", "gossip-cut", "pull-cut", "transfer-cut")
     assert re.findall(r"^\S+", kinds, re.MULTILINE) == [*KINDS, *own]
     as_json = json.loads(hearsay_here("list", "faults", "--json").stdout)
-    assert [fault["kind"] for fault in as_json] == [*FAULT_KINDS, "gossip-cut", "pull-cut"]
+    assert [fault["kind"] for fault in as_json] == [*FAULT_KINDS, *own]
     assert all(fault["faults"] for fault in as_json if ":" not in fault["kind"])
 
 
