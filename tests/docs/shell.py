@@ -36,7 +36,9 @@ EXEMPT: Final = {
 
 LIMITS: Final = {
     r"^hearsay run (?!.*--schedule)": "--time 8",
-    r"^hearsay campaign |^nox -s (?!zoo )": "--time 8 --budget 30 --seed 1",
+    r"^hearsay campaign ": "--time 8 --budget 30 --seed 1",
+    # Beside other tests, there is no room for two clusters of five nodes.
+    r"^nox -s (?!zoo )": "--time 8 --budget 30 --seed 1 --nodes 3",
     r"^hearsay shrink ": "--runs 8",
 }
 """The options that a test appends to long commands: runs last 8 s, and there are few of them."""

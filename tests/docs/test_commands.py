@@ -138,7 +138,7 @@ def test_a_page_declares_files_exit_codes_and_exemptions() -> None:
     ("typed", "added"),
     [
         ("hearsay run --time 5m", "--time 8"),
-        ("nox -s partitions", "-- --time 8 --budget 30 --seed 1"),
+        ("nox -s partitions", "-- --time 8 --budget 30 --seed 1 --nodes 3"),
         ("hearsay log", ""),
     ],
 )

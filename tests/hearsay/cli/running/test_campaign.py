@@ -263,7 +263,7 @@ def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> Non
 
     valid = hearsay(*arguments, "--keep", "all")
     assert [run.verdict for run in search_runs(tmp_path / "runs")].count("valid") == 2
-    for tested in ("faults      partition:", "linearizable (2 runs)", "log matching"):
+    for tested in ("2 valid; faults: partition:", "linearizable (2 runs)", "log matching"):
         assert tested in valid.stdout
     assert "vacuity" not in valid.stdout
 
