@@ -1,17 +1,18 @@
 """Record what clients of a live run sent and received, one line each, in ``clients.jsonl``.
 
-The file is for people: no verdict depends on it, and a run may lack it.
+The file is for people, and a run may lack it.  Only ``check_indexes`` judges what it holds.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.history import History
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -25,10 +26,11 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 _ENCODER: Final = msgspec.json.Encoder()
 
 
-class Attempt(msgspec.Struct, kw_only=True):
+class Attempt(msgspec.Struct, kw_only=True, omit_defaults=True):
     """One request that ``client`` sent to ``node`` for an operation.  Times are in nanoseconds.
 
-    ``returned`` is ``None`` if no answer came; then ``answer`` may say why.
+    ``returned`` is ``None`` if no answer came; then ``answer`` may say why.  ``index`` is where
+    in the log a gateway says that the write is.
     """
 
     client: str
@@ -36,6 +38,7 @@ class Attempt(msgspec.Struct, kw_only=True):
     departed: int
     returned: int | None = None
     answer: str = ""
+    index: int | None = None
 
 
 class ClientLog:
@@ -57,13 +60,16 @@ class ClientLog:
 
     def record_attempt(self, message: Message, sent: int, now: int, came: Message | str) -> None:
         """Record a request and its result: ``came`` holds the reply, or why none arrived."""
-        if not self._is_open:
-            return
         attempt = Attempt(client=message.source, node=message.target, departed=sent)
         if isinstance(came, Message):
             attempt.returned, attempt.answer = now, answer_of(came)
         else:
             attempt.answer = came
+        self.record(attempt)
+
+    def record(self, attempt: Attempt) -> None:
+        if not self._is_open:
+            return
         try:
             self._file.write(_ENCODER.encode(attempt) + b"\n")
         except OSError:
@@ -122,3 +128,26 @@ def by_operation(history: History, attempts: Iterable[Attempt]) -> dict[int, lis
         if taken:
             found[op.index] = taken[::-1]
     return found
+
+
+def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
+    """Return ``Invalid`` if two writes were told the same index; ``None`` if none was told one.
+
+    ``attempts`` are grouped ``by_operation``.  The history cannot show this: a write that gets
+    another's answer is mostly committed all the same, a moment later.
+    """
+    told: dict[int, list[int]] = {}
+    for op, made in sorted(attempts.items()):
+        for index in (it.index for it in made if it.index is not None):
+            told.setdefault(index, []).append(op)
+    found = [
+        Anomaly(
+            "shared-index",
+            f"ops {ops[0]} and {ops[1]} were both acknowledged as entry {index} of the log",
+            rule="each write has an entry of its own",
+            evidence=tuple(ops[:2]),
+        )
+        for index, ops in told.items()
+        if len(ops) > 1
+    ]
+    return conclude(found, Observations(used=len(told), what="indexes")) if told else None

@@ -8,8 +8,10 @@ from typing import Final
 import httpx
 
 from hearsay.histories.call import Append, Call, Failed, Indeterminate, Ok, Outcome, Read, Txn
+from hearsay.lab.cluster.client_log import Attempt, ClientLog
 from hearsay.lab.cluster.requests import json_of_entry, outcome_of_log_read, request_of
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys, ReadLog
+from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
 from hearsay.system_under_test.node import Node
 from hearsay.workloads.log import WORKLOAD as RAW_LOG
 
@@ -25,14 +27,15 @@ class GatewayClient:
     is the consistency of the latter.  The driver limits the time of a call.
     """
 
-    def __init__(self, node: Node, reads: Consistency) -> None:
-        self._workload = node.workload
+    def __init__(self, node: Node, reads: Consistency, log: ClientLog) -> None:
+        self._node = node
+        self._log = log
         self._reads = reads
         self._http = _connect(node, timeout_s=None)
         self._has_answered = False
 
     def has_route(self, call: Call) -> bool:
-        return self._workload == RAW_LOG.name or isinstance(call, Read)
+        return self._node.workload == RAW_LOG.name or isinstance(call, Read)
 
     async def call(self, call: Call) -> Outcome:
         """Make a call that ``has_route``."""
@@ -53,7 +56,7 @@ class GatewayClient:
         await self._http.aclose()
 
     async def _request(self, call: Call) -> Outcome:
-        match request_of(call, self._workload, self._reads):
+        match request_of(call, self._node.workload, self._reads):
             case ReadLog():
                 answer = await self._http.get("/log")
                 if answer.is_success:
@@ -67,12 +70,26 @@ class GatewayClient:
             case _:
                 assert isinstance(call, Txn), call
                 texts = (json_of_entry(it.element) for it in call.micro if isinstance(it, Append))
+                departed = MonotonicClock().now()
                 answer = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
                 if answer.is_success:
+                    self._record_write(departed, answer.json()["index"])
                     return Ok()
         reason = f"HTTP {answer.status_code}: {answer.text}"
         is_refused = answer.status_code == HTTPStatus.SERVICE_UNAVAILABLE or answer.is_client_error
         return Failed(reason) if is_refused else Indeterminate(reason)
+
+    def _record_write(self, departed: int, index: int) -> None:
+        self._log.record(
+            Attempt(
+                client=f"p{self._node.process}",
+                node=self._node.name,
+                departed=departed,
+                returned=MonotonicClock().now(),
+                answer=f"answered through its gateway: entry {index}",
+                index=index,
+            )
+        )
 
 
 async def gateway_problem(node: Node) -> str | None:

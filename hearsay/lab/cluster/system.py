@@ -228,7 +228,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             redirects=self._redirects,
         )
         reads = Consistency(self.reads)
-        gateway = GatewayClient(node, reads) if self.gateway else None
+        gateway = GatewayClient(node, reads, self._client_log) if self.gateway else None
         return SessionClient(session, node.workload, reads, gateway)
 
     # --- observation -----------------------------------------------------------

@@ -18,7 +18,7 @@ from hearsay.histories.journal import read_trace
 from hearsay.judging.diagnosis import Diagnosis
 from hearsay.judging.inspector import Inspector
 from hearsay.judging.messages import Messages, nearest
-from hearsay.lab.cluster.client_log import Attempt, by_operation, read_attempts
+from hearsay.lab.cluster.client_log import Attempt, by_operation, check_indexes, read_attempts
 from hearsay.lab.cluster.requests import request_of
 from hearsay.lab.diagnosis.exercised import exercised_in
 from hearsay.lab.diagnosis.messages import Write, capture, derived_messages
@@ -47,8 +47,12 @@ class RaftInspector(Inspector):
         world = world_of(self._run, self.record)
         checks = checks_of_traces(self.events, self.traces(), world, budget)
         verdicts = {name: check() for name, check in checks.items()}
-        if world is None and (failed := check_transfers(self.events, self.traces())) is not None:
-            verdicts["transfers"] = failed
+        if world is None:
+            live = {
+                "transfers": check_transfers(self.events, self.traces()),
+                "indexes": check_indexes(self._logged),
+            }
+            verdicts |= {name: it for name, it in live.items() if it is not None}
         return verdicts
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:

@@ -39,5 +39,6 @@ def test_calls_go_through_gateways_that_fail_with_their_nodes(
     done = run(tmp_path, workload=workload, set={"gateway": "yes"})
     assert done.impact is not None
     assert bool(done.impact.exercised["acknowledgements to gateways"]) == (workload == "log")
+    assert ("indexes" in done.verdicts) == (workload == "log")
     reads = [op.outcome for op in done.history.ops if isinstance(op.call, Read)]
     assert any(not isinstance(it, Ok) and "gateway" in it.reason for it in reads)
