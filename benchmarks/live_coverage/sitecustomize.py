@@ -34,9 +34,10 @@ def measure(source: Path) -> None:
     measured.start()
 
 
-if cluster := os.environ.get("LIVE_COVERAGE_SOURCE"):
+if "LIVE_COVERAGE_SOURCE" in os.environ:
+    cluster = Path(os.environ["LIVE_COVERAGE_SOURCE"])
     if any("run_module('hearsay.system_under_test.gossip_raft" in it for it in sys.orig_argv[:4]):
-        measure(Path(cluster))
+        measure(cluster)
     elif "campaign" in sys.orig_argv:
         # Its workers run the clients.  They also simulate runs, so the core must not count there.
-        os.register_at_fork(after_in_child=lambda: measure(Path(cluster, "runtime")))
+        os.register_at_fork(after_in_child=lambda: measure(cluster / "runtime"))

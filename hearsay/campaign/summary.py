@@ -513,7 +513,7 @@ def _coverage(
 ) -> Coverage:
     starts, every = Starts(tasks, findings), list(numbered.values())
     runs = [(tasks[ran.task], ran) for ran in findings.ran.values()]
-    own = [(numbered[task.choices], task, ran) for task, ran in runs if task.choices in numbered]
+    own = [(it, task, ran) for n, it in numbered.items() for task, ran in runs if task.choices == n]
     impact = _impact(ran for _, _, ran in own)
     seen = {it for choices, task, ran in own if ran.is_judged for it in _tried(choices, task, ran)}
     seen -= {
