@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -82,7 +83,8 @@ STALL_SLACK_S: Final = 4.0
 SHARING_RATE_MIN_HZ: Final = 500
 """From this rate on, processes share connections and ``Redirects``, which saves most messages.
 
-Below it, each process is on its own, so that faults have more to hit.
+Below it, the first processes are on their own, so that faults have more to hit.  Their successors
+do share: if each one connected to every node, time-outs would cause ever more time-outs.
 """
 
 
@@ -159,8 +161,9 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         self._connections: Connections | None = None
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
-        self._shares = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
-        self._redirects = Redirects() if self._shares else None
+        is_busy = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
+        self._sharing_from = math.inf if is_limited else 0 if is_busy else options.concurrency
+        self._redirects = Redirects() if is_busy else None
         self._closing = AsyncExitStack()
         return self
 
@@ -214,7 +217,8 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     def connect(self, node: Node) -> SessionClient:
         # A process leaves after a time-out, which a dead connection may have caused.  So its
         # successors share new ones.
-        if not self._shares or self._connections is None or self._connections.was_left:
+        is_alone = (node.process or 0) < self._sharing_from
+        if is_alone or self._connections is None or self._connections.was_left:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
             self._connections = with_bug(Connections, self.bug)(addresses, self._cluster)

@@ -15,13 +15,24 @@ from tests.system_under_test.gossip_raft.runtime.wire.test_client import RESULTS
 
 
 @pytest.mark.parametrize(
-    ("rate_hz", "fault", "expected"),
-    [(5000, "kill", 2), (100, "kill", 3), (5000, "connections:limit", 3)],
+    ("rate_hz", "concurrency", "fault", "expected"),
+    [
+        (5000, 3, "kill", 2),
+        (100, 3, "kill", 3),
+        (100, 2, "kill", 2),
+        (5000, 2, "connections:limit", 3),
+    ],
 )
 async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
-    rate_hz: int, fault: str, expected: int, tmp_path: Path
+    rate_hz: int, concurrency: int, fault: str, expected: int, tmp_path: Path
 ) -> None:
-    options = RunOptions(seed=1, rate_hz=rate_hz, faults=(fault,), operation_timeout_ms=30_000)
+    options = RunOptions(
+        seed=1,
+        rate_hz=rate_hz,
+        concurrency=concurrency,
+        faults=(fault,),
+        operation_timeout_ms=30_000,
+    )
     cluster = system.for_run(options)
     opened, closed = Connections.opened, Connections.closed
     async with FakeNode(RESULTS).serving() as fake:
