@@ -264,6 +264,10 @@ class LiveSystem:
 
         first = contact % len(nodes)
         match self._contact:
+            case Contact.PINNED if self.guarded.system.clients.smart:
+                # It stays if its node is lost: a second client would start its session over.
+                only = present(nodes[first])
+                return lambda: only
             case Contact.PINNED:
                 return lambda: present(nodes[first])
             case Contact.ROAMING:

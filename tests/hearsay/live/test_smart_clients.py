@@ -54,6 +54,20 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
         await client.close()
 
 
+async def test_a_process_keeps_its_smart_client_when_its_node_dies_for_good(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    system = Redirected(smart=True)
+    async with LiveSystem(system, 2, tmp_path, random.Random(1)) as nodes:
+        old = nodes.client(ProcessId(0), 0)
+        await old.call(Write("k", 1))
+        monkeypatch.setattr(nodes.nodes, "dead_for_good", lambda: ["n0"])
+        for client in (old, nodes.client(ProcessId(1), 0)):
+            await client.call(Write("k", 2))
+            await client.close()
+    assert [(node.process, node.name) for node in system.connected] == [(0, "n0"), (1, "n1")]
+
+
 class Stuck(Idle):
     def unsettled(self, nodes: Sequence[Node]) -> Settling:
         name = nodes[0].name
