@@ -16,7 +16,7 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_times import FaultTime
-from hearsay.driver.pacing import PATIENCE_MAX
+from hearsay.driver.pacing import PATIENCE_MAX, Reactions
 from hearsay.driver.planning import as_used, fault_times
 from hearsay.histories.call import Call, Failed, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
@@ -139,6 +139,28 @@ def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> 
     run.election = 40 * SECOND
     run.run()
     assert (list(map(round, run.lengths_s())), run.successors()) == ([40], ["n1"])
+
+
+@pytest.mark.parametrize(
+    ("kind", "victim", "leader", "successors"),
+    [
+        ("kill:terminate", "n0", "n1", {0: "n1"}),
+        ("kill:terminate", "n0", "n0", {}),
+        ("kill:terminate", "n0", "", {}),
+        ("kill:terminate", "n2", "n1", {}),
+        ("kill", "n0", "n1", {}),
+    ],
+)
+def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
+    kind: str, victim: str, leader: str, successors: dict[int, str]
+) -> None:
+    reactions = Reactions(NODES, awaits_failover=True)
+    reactions.led_by("n0", 0, 0)
+    reactions.led_by(leader, 0, 1)
+    reactions.record_fault(
+        FaultBegan(time=Nanos(2), fault=0, kind=kind, nodes=(victim,), detail="", leader="n0")
+    )
+    assert reactions.successors == successors
 
 
 def test_a_fault_that_begins_late_keeps_its_duration() -> None:
