@@ -138,7 +138,9 @@ class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
 
 
 class Full(Struct, frozen=True, tag_field="condition", tag="full"):
-    """A full disk: a node can write only as many bytes as it frees."""
+    """A full disk.  With ``reclaims``, a node gets back the room of the files that it deletes."""
+
+    reclaims: bool = False
 
 
 class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync"):

@@ -443,6 +443,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         ),
     ),
     "disk:full": FaultKind("writes fail because there is no room"),
+    "disk:quota": FaultKind(
+        "there is no room but that of the files that a node deletes",
+        always(FillDisk(Leader(), reclaims=True), FillDisk(All(), reclaims=True)),
+    ),
     "disk:slow": FaultKind("every sync returns late"),
     "disk:read-only": FaultKind("every change of a file fails"),
     "disk:fail-sync": FaultKind("the next sync fails"),

@@ -27,10 +27,11 @@ from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, tra
 from hearsay.system_under_test.nodes.logs import LoggedLine
 
 _GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
-_ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", "unlink", "unlinkat")
+_DELETIONS: Final = ("unlink", "unlinkat")
+_ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", *_DELETIONS)
 _TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _TRAPS: Final[Mapping[type, Collection[Trap]]] = {
-    Full: traps_of(_GROWTH),
+    Full: traps_of((*_GROWTH, *_DELETIONS)),
     SlowToSync: traps_of(SYNCS),
     FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
     ReadOnly: (
@@ -54,6 +55,8 @@ class _Active:
     condition: DiskCondition
     calls: int = 0
     first: str = ""
+    free_bytes: int = 0
+    """The room that the node has made on a full disk, and has not used yet."""
 
 
 class FaultyDisk:
@@ -151,10 +154,16 @@ def _count(active: _Active, call: str) -> None:
 
 
 def _error(active: _Active, call: SystemCall) -> int:
-    """Return the errno with which a condition makes ``call`` fail, or 0."""
+    """Return the errno with which a condition makes ``call`` fail, or 0; count the free bytes."""
     match active.condition:
+        case Full(reclaims=reclaims) if call.name in _DELETIONS:
+            active.free_bytes += _freed_bytes(call) if reclaims else 0
+            return 0
         case Full():
-            return errno.ENOSPC if _needs_room(call) else 0
+            if (needed := _needed_bytes(call)) > active.free_bytes:
+                return errno.ENOSPC
+            active.free_bytes -= needed
+            return 0
         case ReadOnly():
             return errno.EROFS
         case FailingSync():
@@ -165,8 +174,17 @@ def _error(active: _Active, call: SystemCall) -> int:
             assert_never(active.condition)
 
 
-def _needs_room(call: SystemCall) -> bool:
-    """Return whether a call makes its file longer, or fills a part of it that has only zeros.
+def _freed_bytes(call: SystemCall) -> int:
+    """Return the size of the file that ``call`` deletes; 0 if another name keeps it."""
+    try:
+        status = Path(call.paths[0]).lstat()
+    except OSError:
+        return 0
+    return status.st_size if status.st_nlink == 1 else 0
+
+
+def _needed_bytes(call: SystemCall) -> int:
+    """Return by how much a call makes its file longer, or fills a part of it that has only zeros.
 
     So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
     would hardly ever notice.
@@ -174,18 +192,19 @@ def _needs_room(call: SystemCall) -> bool:
     try:
         file = call.open()
     except FileNotFoundError:
-        return False
+        return 0
     try:
         size = os.fstat(file).st_size
         if call.name in ("truncate", "ftruncate"):
-            return ctypes.c_long(call.arguments[1]).value > size
+            return max(0, ctypes.c_long(call.arguments[1]).value - size)
         if call.name == "fallocate":
             _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
             length *= not mode & _FREES
         else:
             start, length, *_ = call.span(size)
         if start < 0 or length <= 0:
-            return False
-        return start + length > size or not any(os.pread(file, min(length, _SAMPLE), start))
+            return 0
+        overwrites = any(os.pread(file, min(length, _SAMPLE), start))
+        return max(0, start + length - size) if overwrites else length
     finally:
         os.close(file)

@@ -79,14 +79,17 @@ class DiskConditionFault(NodeFault, frozen=True):
         return together((Evidence(words, met.effect), met))
 
 
-class FillDisk(DiskConditionFault, frozen=True, tag="disk:full"):
-    """A fault that leaves no room on the target's disks."""
+class FillDisk(DiskConditionFault, frozen=True, omit_defaults=True, tag="disk:full"):
+    """A fault that leaves no room on the target's disks; see ``Full`` for ``reclaims``."""
+
+    reclaims: bool = False
 
     def describe(self) -> str:
-        return f"fill the disk of {describe_target(self.target)}"
+        exception = ", except for what it deletes" if self.reclaims else ""
+        return f"fill the disk of {describe_target(self.target)}{exception}"
 
     def condition(self) -> conditions.Full:
-        return conditions.Full()
+        return conditions.Full(self.reclaims)
 
 
 class SlowDisk(DiskConditionFault, frozen=True, tag="disk:slow"):

@@ -292,7 +292,7 @@ class SimulatedDisk:
         held = self._held
         self._slow_ns = sum(c.latency_ns for c in held if isinstance(c, SlowToSync))
         self._is_read_only = ReadOnly() in held
-        self.is_full = Full() in held
+        self.is_full = any(isinstance(condition, Full) for condition in held)
 
     @property
     def _held(self) -> list[DiskCondition]:

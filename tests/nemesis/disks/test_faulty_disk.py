@@ -92,6 +92,23 @@ def test_a_condition_disturbs_its_calls_and_no_others(
         assert not program.failures
 
 
+@pytest.mark.parametrize("reclaims", [True, False])
+def test_only_a_quota_gives_back_the_room_of_a_deleted_file(tmp_path: Path, reclaims: bool) -> None:
+    (directory := tmp_path / "n0").mkdir()
+    (directory / "reserve").write_bytes(b"12345")
+    (directory / "alias").hardlink_to(directory / "reserve")
+    disk = FaultyDisk(directory, [Full()])
+    with supervised(directory, disk) as program:
+        assert program.do(PREPARE) == "ok"
+        disk.impose(Full(reclaims))
+        assert program.do("os.unlink('missing')") == "ENOENT"
+        assert program.do("os.unlink('alias'); os.write(appended, b'x')") == "ENOSPC"
+        assert program.do("os.unlink('reserve')") == "ok"
+        outcomes = [program.do(f"os.write(appended, b'x' * {size})") for size in (3, 3, 2, 1)]
+        assert outcomes == ["ok" if reclaims else "ENOSPC", "ENOSPC"] * 2
+        assert not program.failures
+
+
 def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
     disk, sync = FaultyDisk(tmp_path, [SLOW]), SystemCall("sync", os.getpid(), (0,) * 6)
     disk.impose(SLOW)

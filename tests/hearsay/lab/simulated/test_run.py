@@ -73,6 +73,7 @@ def test_seeds_switch_features_off_as_well_as_on() -> None:
     assert {plan.options.nodes for plan in plans} == {3, 4, 5, 6, 7}
     assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4}
     everything = {*SIMULATED.routine()} - {"calls"} | {*variants_of("calls")}
+    everything.remove("disk:quota")  # A simulated disk has no files, so that is its disk:full.
     assert everything in [{*plan.options.faults} for plan in plans]
     assert {"snapshot_entries_max" in plan.world.node for plan in plans} == {True, False}
     assert {plan.world.network.weather.is_fair for plan in plans} == {True, False}
