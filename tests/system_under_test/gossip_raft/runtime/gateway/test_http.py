@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from typing import cast
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -87,3 +88,14 @@ async def test_no_web_page_of_another_site_writes_or_reads() -> None:
             while not service.entered.empty():
                 service.entered.get_nowait()
         assert (await http.get("/log", headers={"Origin": "http://evil.example"})).is_error
+
+
+async def test_a_client_that_leaves_before_its_body_is_complete_raises_nothing() -> None:
+    service, send = Stub(), AsyncMock()
+    headers = [(b"host", b"127.0.0.1:8000")]
+    scope = {"type": "http", "method": "POST", "path": "/put_all", "headers": headers}
+    part = {"type": "http.request", "body": b"[{}]", "more_body": True}
+    receive = AsyncMock(side_effect=[part, {"type": "http.disconnect"}])
+    await GatewayHttp(cast("GatewayService", service)).app(scope, receive, send)
+    assert send.call_args_list[0].args[0]["status"] == 400
+    assert service.entered.empty()
