@@ -70,7 +70,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 )
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import module_command
-from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files
+from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
 from hearsay.system_under_test.system import Reconfigurable, Replicated, Settling
 from hearsay.workloads.options import option
 from hearsay.workloads.register import DELETES_PERCENT
@@ -112,6 +112,14 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         # No Raft node can notice that the end of its log is missing, or that its files are old.
         tolerates_damage=("flip-bit", "zero-block", "wipe"),
         last_write=_last_record,
+    )
+    # A handler that raises fails only its own call, which to a client looks like any lost answer.
+    # Cancellations, and gRPC's other errors, hit the calls that are under way when a server stops.
+    logs = Logs(
+        alarms=(
+            r'"level":"error","logger":"(?!grpc\.).*"exception":"(?!CancelledError)',
+            "raised by servicer method",
+        )
     )
     clients = Clients(
         smart=True, never_blocks=True, grace_ms=GRACE_MS, interleaves_transactions=False
@@ -185,6 +193,8 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         )
         arguments = spec.configure(_run_of(node).name)
         arguments.append("--quiet")
+        if not self.bug:  # A planted bug tests the checkers, so its node must not give it away.
+            arguments.append("--verify")
         if node.is_damaged:
             arguments += ["--rebuild", str(seconds_since_1970())]
         program = [*module_command(NODE_MODULE), *arguments]

@@ -47,7 +47,13 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
     server = NodeServer(
-        configuration, node, directory, rng, arguments.bug, rebuild_as=arguments.rebuild
+        configuration,
+        node,
+        directory,
+        rng,
+        arguments.bug,
+        rebuild_as=arguments.rebuild,
+        verify=arguments.verify,
     )
 
     def stop() -> None:
@@ -88,6 +94,9 @@ def _parser() -> argparse.ArgumentParser:
         type=int,
         metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
         help="restore this node's lost or damaged data from the other nodes",
+    )
+    parser.add_argument(
+        "--verify", action="store_true", help="read the files back before a snapshot replaces them"
     )
     parser.add_argument(
         "--quiet", action="store_true", help="print neither readiness nor elections"

@@ -127,6 +127,10 @@ class JsonLines(logging.Formatter):
         }
         line.update(getattr(record, "fields", {}))
         if record.exc_info:
+            error = record.exc_info[1]
+            line["exception"] = type(error).__name__
+            if record.levelno == logging.ERROR:  # Libraries only say that something was raised.
+                line["message"] = f"{record.getMessage().strip()}: {error!r}"
             line["traceback"] = self.formatException(record.exc_info)
         return msgspec.json.encode(line).decode()
 
