@@ -29,9 +29,10 @@ def measure(source: Path) -> None:
 
     saving = threading.Thread(target=keep_saving, daemon=True)
     saving.start()
+    measured.start()
+    # The last handler runs first, and the one that ``start`` has registered discards the data.
     atexit.register(saving.join)
     atexit.register(exits.set)
-    measured.start()
 
 
 if "LIVE_COVERAGE_SOURCE" in os.environ:
