@@ -182,20 +182,21 @@ def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -
     """Return a copy of ``system`` with ``settings`` applied; errors name ``flag`` or ``--set``.
 
     Raises:
-        BadInput: It has no such option, or the option cannot have that value.
+        BadOption: It has no such option, or the option cannot have that value.
     """
     known = options_of(system)
     for name, text in settings.items():
         if name.replace("-", "_") not in known:
             there = options.list_options(name, "it", known)
-            raise BadInput(
-                f"--set {name}: {type(system).__name__} has no such option; {there}"
-                " (--option sets those of the workload)"
+            raise BadOption(
+                f"--set {name}",
+                f"{type(system).__name__} has no such option; {there}"
+                " (--option sets those of the workload)",
             )
         try:
             system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
         except BadSetting as error:
-            raise BadInput(f"{flag or f'--set {name}'}: {error.problem}") from error
+            raise BadOption(flag or f"--set {name}", error.problem) from error
     return system
 
 

@@ -206,6 +206,7 @@ class _Order:
         elif choices.has_pool:
             self._themes = _themes_of_pool(next(iter(choices.kinds)))
         self._turns: Counter[int] = Counter()
+        self._singles: Counter[str] = Counter()
         self._alone: Counter[Value] = Counter()
         self._together: Counter[tuple[Value, Value]] = Counter()
 
@@ -239,12 +240,17 @@ class _Order:
 
     def _kinds(self, theme: _Theme) -> list[str]:
         known = self._choices.kinds
+        variants = [it for it in known if not variants_of(it)]
         if theme.is_single:
-            return self._least_tried((it for it in known if not variants_of(it)), 1)
+            single = min(self._least_tried(variants, len(variants)), key=self._singles.__getitem__)
+            self._singles[single] += 1
+            return [single]
         kinds = [kind for kind in theme.kinds if kind in known]
         kinds += self._least_tried(self._own, theme.own)
-        # A usual variant adds nothing to its kind.
-        others = (it for it in known if not (is_usual(it) and without_variant(it) in known))
+        if self._choices.has_pool:  # In a short run, a kind seldom gets past its first variant.
+            others = variants
+        else:  # A usual variant adds nothing to its kind.
+            others = [it for it in known if not (is_usual(it) and without_variant(it) in known)]
         return kinds + self._least_tried((it for it in others if it not in kinds), theme.others)
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:

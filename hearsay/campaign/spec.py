@@ -27,7 +27,7 @@ from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.errors import Field
 from hearsay.runs.limits import LIMITS, not_a_bug, seeds_of
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.resolve import read_options, workloads_of
+from hearsay.runs.resolve import read_options, settings_in, workloads_of
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
 from hearsay.system_under_test.definition import with_settings
@@ -80,7 +80,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
         randomize: Vary the options that a live run leaves open; simulated runs always do.
-        fault_pool: Kinds of faults; a run gets the first and some others, or one variant alone.
+        fault_pool: Kinds of faults; a run gets the first and some variants, or one variant alone.
         share: The weight by which the matrix shares the time with the others.
         explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
         seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.
@@ -88,7 +88,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
 
     world: Literal["live", "simulated"]
     randomize: bool = False
-    fault_pool: tuple[str, ...] = ()
+    fault_pool: tuple[str, ...] | None = None
     share: float = 1.0
     explore: str = RANDOM
     seeds: str | Fresh
@@ -144,12 +144,12 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
         try:
             systems |= check_matrix(matrix)
         except BadOption as error:
-            option = error.option.removeprefix("--")
-            if option.replace("-", "_") in typed:
+            option, _, setting = error.option.removeprefix("--").partition(" ")
+            if setting in settings_in(typed) if setting else option.replace("-", "_") in typed:
                 raise
             names = {one.name: name for one, name, _ in _lists(matrix)}
             field = ("matrix", number, names.get(option, option))
-            raise file.wrong(field, error.problem) from error
+            raise file.wrong(field, str(error) if setting else error.problem) from error
         except BadInput as error:
             raise file.wrong(("matrix", number), str(error)) from error
     canary = spec.canary or (CANARY if BUILT_IN in systems else NO_CANARY)
@@ -296,7 +296,7 @@ def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:
     """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
     changes = dict(typed)
     if typed.keys() & {"faults", "schedule"}:
-        changes["fault_pool"] = ()
+        changes["fault_pool"] = None
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
         changes["seeds"] = f"{seed}..{seed + len(seeds_of(matrix.seeds)) - 1}"
     for option, name, values in _lists(matrix):
@@ -320,7 +320,7 @@ def _is_random(matrix: Matrix) -> bool:
 
 def _choices(matrix: Matrix) -> list[Choices]:
     combined = _typed(matrix) if _is_random(matrix) else ()
-    return [choices_for(fixed, matrix.fault_pool) for fixed in combined]
+    return [choices_for(fixed, matrix.fault_pool or ()) for fixed in combined]
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
@@ -395,6 +395,8 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
             return
         if not 0 < matrix.share < math.inf:
             yield (*place, "share"), f"{matrix.share:g} must be a number above 0"
+        if matrix.fault_pool == ():
+            yield (*place, "fault_pool"), "is empty; name kinds of faults, or leave it out for all"
         if matrix.fault_pool and (not _is_random(matrix) or matrix.faults or matrix.schedule):
             needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
             yield (*place, "fault_pool"), f"needs {needs}"

@@ -60,7 +60,14 @@ class GatewayClient:
             case ReadLog():
                 answer = await self._http.get("/log")
                 if answer.is_success:
-                    return outcome_of_log_read(int(answer.headers["Log-First"]), answer.json())
+                    first, objects = int(answer.headers["Log-First"]), answer.json()
+                    # The second half comes by ``from``, so that the checker sees both ways to read.
+                    half = len(objects) // 2
+                    answer = await self._http.get("/log", params={"from": first + half})
+                    if answer.is_success:
+                        rest = answer.json()  # It is shorter if it comes from a node that lags.
+                        objects[half : half + len(rest)] = rest
+                        return outcome_of_log_read(first, objects)
             case ReadKeys(keys=(key,), consistency=consistency):
                 answer = await self._http.get(
                     f"/kv/{key}", params={"consistency": consistency.value}

@@ -45,7 +45,8 @@ LIVE_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
     # With less, a correct cluster on a busy machine cannot keep up with its clients.
     "pull_wait_ms": (200, 500),
     "entries_max": (8, 256),
-    "snapshot_entries_max": (10, 100, 10_000),  # A snapshot hides what is wrong in the log file.
+    "inbox_max": (3, 8),  # A call fails only if all of its attempts find the inbox full.
+    "snapshot_entries_max": (10, 100, 10_000),  # The last one makes restarts replay a long log.
     "snapshot_chunk_bytes": (500, 2_000, 256 * 1024),  # A live run stores little.
 }
 """The same for live runs."""

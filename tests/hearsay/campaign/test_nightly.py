@@ -64,7 +64,7 @@ def spec_of(name: str) -> Spec:
 
 @pytest.mark.parametrize("names", [("partitions", "crashes", "clocks", "disks"), ("nightly",)])
 def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> None:
-    pools = (matrix.fault_pool for name in names for matrix in spec_of(name).matrix)
+    pools = (matrix.fault_pool or () for name in names for matrix in spec_of(name).matrix)
     pooled = {it for pool in pools for kind in pool for it in with_variants(kind)}
     assert pooled >= catalogue_of(system).supported().keys()
 

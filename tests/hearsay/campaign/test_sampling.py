@@ -331,9 +331,11 @@ def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
 ) -> None:
     tasks = pooled(tmp_path, '["pause", "disk", "crash:torn"]', system=system_in(tmp_path))
     mixes = [task.given["faults"] for task in tasks]
-    assert {mix for mix in mixes if len(mix) > 1} == {("pause", "disk")}  # It tolerates no damage.
+    variants = {"disk:full", "disk:quota", "disk:slow", "disk:read-only", "disk:fail-sync"}
+    assert kinds(tasks[:2]) == kinds(tasks) == {"pause", *variants}  # It tolerates no damage.
+    assert {first for first, *others in mixes if others} == {"pause"}
     alone = {kind for kind, *others in mixes if not others}
-    assert alone >= {"disk:full", "disk:slow", "disk:read-only", "disk:fail-sync"}
+    assert alone >= variants
 
 
 def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Path) -> None:
@@ -349,11 +351,23 @@ def test_faults_on_the_command_line_replace_a_pool(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("pool", "problem"),
-    [('["partitoin"]', "did you mean partition"), ('["kill"]\nfaults = "kill"', "neither faults")],
+    [
+        ("[]", "is empty"),
+        ('["partitoin"]', "did you mean partition"),
+        ('["kill"]\nfaults = "kill"', "neither faults"),
+    ],
 )
 def test_a_wrong_pool_is_named_with_its_line(tmp_path: Path, pool: str, problem: str) -> None:
     with pytest.raises(BadInput, match=rf"pool.toml:5: .*fault_pool: .*{problem}"):
         pooled(tmp_path, pool)
+
+
+@pytest.mark.parametrize("setting", ["fanout=many", "fanuot=1"])
+def test_a_wrong_setting_is_blamed_on_where_it_was_given(tmp_path: Path, setting: str) -> None:
+    with pytest.raises(BadInput, match=r"^--set fan"):
+        pooled(tmp_path, '["kill"]\nset = "log_keep=1"', set=[setting])
+    with pytest.raises(BadInput, match=r"pool.toml:\d: .*--set fan"):
+        pooled(tmp_path, f'["kill"]\nset = "{setting}"', set=["log_keep=1"])
 
 
 @pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
