@@ -145,7 +145,7 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
             systems |= check_matrix(matrix)
         except BadOption as error:
             option, _, setting = error.option.removeprefix("--").partition(" ")
-            if setting in settings_in(typed) if setting else option.replace("-", "_") in typed:
+            if setting in settings_in(typed) or (not setting and option.replace("-", "_") in typed):
                 raise
             names = {one.name: name for one, name, _ in _lists(matrix)}
             field = ("matrix", number, names.get(option, option))
