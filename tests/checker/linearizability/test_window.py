@@ -78,6 +78,46 @@ def test_more_than_sixty_four_operations_at_once() -> None:
     assert isinstance(search_window([*ops, again], MODEL, Budget()), SearchCounterexample)
 
 
+@pytest.mark.parametrize("reads", [*range(60, 68), *range(124, 132)])
+@pytest.mark.parametrize("seen", [(1, 2), (2, 2), (1, 1)])
+def test_more_reads_in_a_row_than_a_word_has_bits(reads: int, seen: tuple[int, int]) -> None:
+    steps: list[tuple[Call, Ok]] = [(Write("x", 1), Ok()), *[(Read("x"), Ok(1))] * reads]
+    steps += [(Read("x"), Ok(seen[0])), (Write("x", 2), Ok()), (Read("x"), Ok(seen[1]))]
+    ops = [op_of(at, at, *step, (2 * at, 2 * at + 1)) for at, step in enumerate(steps)]
+    expected = Linearizable if seen == (1, 2) else SearchCounterexample
+    assert isinstance(search_window(ops, MODEL, Budget()), expected)
+
+
+@pytest.mark.parametrize("overtaking", [*range(58, 66), *range(122, 130)])
+def test_a_slow_write_that_as_many_overtake_as_a_word_has_bits(overtaking: int) -> None:
+    steps: list[tuple[Call, Ok]] = [(Write("x", 1), Ok())] * overtaking
+    steps += [*[(Read("x"), Ok(2))] * 4, (Write("x", 1), Ok()), (Read("x"), Ok(1))]
+    ops = [op_of(0, 0, Write("x", 2), Ok(), (0, 2 * overtaking + 1))]
+    ops += [op_of(at, at, *step, (2 * at, 2 * at + 1)) for at, step in enumerate(steps, 1)]
+    assert isinstance(search_window(ops, MODEL, Budget()), Linearizable)
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(seed: int) -> None:
+    rng = random.Random(seed)
+    writes_share, wrong_share = rng.choice((0.01, 0.03, 0.4)), rng.choice((0, 0.005))
+    held = 0
+    steps: list[tuple[Call, Ok, tuple[int, int]]] = []
+    for time in range(1_000, 1_600, 2):
+        before, after = (rng.randrange(280 if rng.random() < 0.01 else 3) for _ in range(2))
+        span = time - before, time + after
+        if not steps or rng.random() < writes_share:
+            held = rng.randrange(3)
+            steps.append((Write("x", held), Ok(), span))
+        else:
+            seen = rng.randrange(3) if rng.random() < wrong_share else held
+            steps.append((Read("x"), Ok(seen), span))
+    ops = [op_of(at, at, *step) for at, step in enumerate(sorted(steps, key=lambda it: it[2]))]
+    expected = type(search(ops, MODEL, Budget())) if wrong_share else Linearizable
+    for traced in (False, True):  # Depth first, and breadth first.
+        assert type(search_window(ops, MODEL, Budget(), traced=traced)) is expected
+
+
 def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     rng = random.Random(2)
     values: list[int | None] = [rng.randrange(5) for _ in range(500)]

@@ -215,10 +215,11 @@ def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
                 _flip(guess, row, op)
             else:
                 deadline = min(deadline, np.int64(guess.ended[op]))
+        # Free the bit at once: this loop may go on to an op that has the same one in the ring.
+        if op == row[_FIRST] and _is_done(guess, row, op):
+            _flip(guess, row, op)
+            row[_FIRST] += 1
         op += 1
-    while row[_FIRST] < guess.begun.size and _is_done(guess, row, row[_FIRST]):
-        _flip(guess, row, row[_FIRST])
-        row[_FIRST] += 1
     return deadline
 
 
