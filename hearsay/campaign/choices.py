@@ -110,7 +110,9 @@ class _Survey:
         conflicts = list(self._conflicts_of_variants(values, workloads))
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._kinds(values, conflicts)
-            values[FAULTS] = tuple(kinds) if self._pool else (NO_FAULTS, *kinds)
+            # A pool's runs name variants, so the summary must not miss their kinds.
+            variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
+            values[FAULTS] = variants if self._pool else (NO_FAULTS, *kinds)
             values[AT_ONCE] = ("1", "2", "3") if kinds else ()
         if "schedule" not in self._fixed and (kinds or self._options.faults):
             some = {FAULTS: next(iter(kinds))} if kinds else {}
