@@ -87,16 +87,17 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--configuration", type=Path, required=True, metavar="FILE")
     parser.add_argument("--node", required=True, metavar="NAME")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR")
-    parser.add_argument("--bug", choices=BUG_NAMES, help="run a node with this bug of the zoo")
+    checks = parser.add_mutually_exclusive_group()
+    checks.add_argument("--bug", choices=BUG_NAMES, help="run a node with this bug of the zoo")
+    checks.add_argument(
+        "--verify", action="store_true", help="read back the files and messages that it writes"
+    )
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
     parser.add_argument(
         "--rebuild",
         type=int,
         metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
         help="restore this node's lost or damaged data from the other nodes",
-    )
-    parser.add_argument(
-        "--verify", action="store_true", help="read the files back before a snapshot replaces them"
     )
     parser.add_argument(
         "--quiet", action="store_true", help="print neither readiness nor elections"

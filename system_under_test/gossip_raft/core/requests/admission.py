@@ -19,10 +19,10 @@ from hearsay.system_under_test.gossip_raft.core.state import NodeState
 
 
 def after_waiting(message: Message, waited: int) -> Message:
-    """Return ``message`` with its remaining time reduced by ``waited`` nanoseconds."""
+    """Return ``message`` with its remaining time reduced by ``waited`` nanoseconds, or to 0."""
     body = message.body
     if waited > 0 and isinstance(body, PutEntries | ReadKeys) and body.expires_in is not None:
-        left = structs.replace(body, expires_in=Nanos(body.expires_in - waited))
+        left = structs.replace(body, expires_in=Nanos(max(0, body.expires_in - waited)))
         return structs.replace(message, body=left)
     return message
 

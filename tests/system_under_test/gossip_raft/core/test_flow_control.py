@@ -237,6 +237,7 @@ def test_time_in_an_inbox_counts() -> None:
     assert isinstance(waited, PutEntries)
     assert Rules().has_expired(waited.expires_in)
     assert not Rules().has_expired(put.expires_in)
+    assert after_waiting(message, 2 * SOON).body == waited, "the wire has no negative times"
     assert after_waiting(structs.replace(message, body=Heartbeat()), SOON).body == Heartbeat()
     forever = structs.replace(message, body=structs.replace(put, expires_in=None))
     assert after_waiting(forever, SOON) is forever
