@@ -24,7 +24,7 @@ from hearsay.campaign.records import (
     Findings,
     Ran,
 )
-from hearsay.campaign.sampling import FAULTS, NO_FAULTS, Choices, pairs_in
+from hearsay.campaign.sampling import FAULTS, NO_FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.starts import Starts
 from hearsay.campaign.task import Task, required_of
@@ -552,11 +552,15 @@ def _coverage(
 
 def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:
     yield from ((name, text) for name, text in task.sampled.items() if name != FAULTS)
+    if WORKLOAD in choices.fixed:  # Another matrix may have it among its choices.
+        yield WORKLOAD, choices.fixed[WORKLOAD]
     named = task.sampled[FAULTS].split(",") if FAULTS in task.sampled else []
     usual = (it for it in choices.kinds if without_variant(it) in named and is_usual(it))
     for kind in (*named, *usual):
         if kind == NO_FAULTS or not frozenset(ran.effective).isdisjoint(choices.kinds[kind]):
             yield FAULTS, kind
+            if is_usual(kind):
+                yield FAULTS, without_variant(kind)
 
 
 def _spelled(value: object) -> str:

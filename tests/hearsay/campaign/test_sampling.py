@@ -16,9 +16,9 @@ from hearsay.base.errors import BadInput
 from hearsay.campaign import work
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
 from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
-from hearsay.campaign.records import TOLERATED, Ran, Record, Shrunk
+from hearsay.campaign.records import TOLERATED, Findings, Ran, Record, Shrunk
 from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
-from hearsay.campaign.summary import Summary, summarize
+from hearsay.campaign.summary import Summary, coverage_of, summarize
 from hearsay.campaign.task import Task
 from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
@@ -214,6 +214,21 @@ def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) 
     assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
     assert "crash:torn, damage: only with Files(tolerates_damage=...)" in page(summary)
     assert summary.groups[0].shape == ("kill",)
+
+
+def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_others(
+    tmp_path: Path,
+) -> None:
+    matrix = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1"\n'
+    pooled = 'workload = "log"\nfault_pool = ["kill:once"]\n'
+    (file := tmp_path / "two.toml").write_text(matrix + pooled + matrix)
+    choices = choices_of(spec := read_spec(file)[0])
+    tasks = tasks_of(spec, 1, choices)
+    first = next(task.number for task in tasks if task.choices == 0)
+    findings = Findings(ran={first: replace(ran(first), effective=("kill",))})
+    (coverage,) = coverage_of(choices, tasks, findings)
+    assert coverage.reached["workload"] == ("log",)
+    assert coverage.reached["faults"] == ("kill:once", "kill")
 
 
 def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_path: Path) -> None:
