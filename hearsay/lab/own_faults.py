@@ -7,7 +7,7 @@ from typing import Final
 
 from hearsay.base.names import SECOND
 from hearsay.nemesis.catalogue import STOCK
-from hearsay.nemesis.faults.clock import SkewClock
+from hearsay.nemesis.faults.clock import DriftClock, SkewClock
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.operator import TransferLeadership
 from hearsay.nemesis.faults.process import Kill
@@ -50,6 +50,10 @@ TRANSFER_CUT: Final = FaultKind(
         )
     ),
 )
+CLOCK_CUT: Final = FaultKind(
+    "the leader is isolated while its clock is so slow that it outlasts its successor's election",
+    always(Simultaneous((DriftClock(Leader(), -500_000), Isolate(Leader())))),
+)
 CLOCK_FAILOVER: Final = FaultKind(
     "the leader is lost, and all wall clocks jump before another is elected",
     always(
@@ -69,6 +73,7 @@ SIMULATED: Final = replace(
     STOCK,
     kinds={
         **STOCK.kinds,
+        "clock-cut": CLOCK_CUT,
         "gossip-cut": GOSSIP_CUT,
         "pull-cut": PULL_CUT,
         "transfer-cut": TRANSFER_CUT,

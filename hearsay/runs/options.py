@@ -268,7 +268,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     reads: Annotated[
         str,
         RunOption(
-            help="Kind of reads: linearizable, lease, or local (which may be stale).",
+            help="Kind of reads: linearizable, lease, local (which may be stale), or mixed (an "
+            "unchecked lease read before each linearizable one).",
             group=ONLY_BUILT_IN,
             metavar="KIND",
         ),

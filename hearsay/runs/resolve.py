@@ -38,7 +38,7 @@ from hearsay.workloads.options import BadSetting, Setting, UnknownWorkload, with
 from hearsay.workloads.peers import meant_by
 from hearsay.workloads.shapes import shapes_of
 
-READS: Final = ("linearizable", "local", "lease")
+READS: Final = ("linearizable", "local", "lease", "mixed")
 
 
 def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:

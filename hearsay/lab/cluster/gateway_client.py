@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Final
 
@@ -9,7 +10,8 @@ import httpx
 
 from hearsay.histories.call import Append, Call, Failed, Indeterminate, Ok, Outcome, Read, Txn
 from hearsay.lab.cluster.client_log import Attempt, ClientLog
-from hearsay.lab.cluster.requests import json_of_entry, outcome_of_log_read, request_of
+from hearsay.lab.cluster.requests import json_of_entry, outcome_of_log_read, requests_of
+from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys, ReadLog
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
 from hearsay.system_under_test.node import Node
@@ -24,10 +26,10 @@ class GatewayClient:
     """A client of the gateway of ``node``.
 
     The gateway has routes for the calls of the workload "log", and for reads of one key.  ``reads``
-    is the consistency of the latter.  The driver limits the time of a call.
+    are the consistencies of the latter.  The driver limits the time of a call.
     """
 
-    def __init__(self, node: Node, reads: Consistency, log: ClientLog) -> None:
+    def __init__(self, node: Node, reads: Sequence[Consistency], log: ClientLog) -> None:
         self._node = node
         self._log = log
         self._reads = reads
@@ -47,16 +49,20 @@ class GatewayClient:
             except httpx.TransportError:
                 return Failed("no connection to the gateway")
             self._has_answered = True
+        first, *later = requests_of(call, self._node.workload, self._reads)
         try:
-            return await self._request(call)
+            outcome = await self._request(call, first)
+            while later and isinstance(outcome, Ok):
+                outcome = await self._request(call, later.pop(0))
         except httpx.TransportError as error:
             return Indeterminate(f"the connection to the gateway broke: {type(error).__name__}")
+        return outcome
 
     async def close(self) -> None:
         await self._http.aclose()
 
-    async def _request(self, call: Call) -> Outcome:
-        match request_of(call, self._node.workload, self._reads):
+    async def _request(self, call: Call, request: Request) -> Outcome:
+        match request:
             case ReadLog():
                 answer = await self._http.get("/log")
                 if answer.is_success:

@@ -90,6 +90,22 @@ def policy_of(clients: ClientOptions) -> ClientPolicy:
     )
 
 
+def consistencies_of(reads: str) -> tuple[Consistency, ...]:
+    """Return the ways in which each read is made in turn, by ``--reads``; the last one counts.
+
+    The lease reads of "mixed" only wait at the leader beside the linearizable ones of other
+    clients, which must stay right even when a wrong clock has broken the lease.
+    """
+    if reads == "mixed":
+        return Consistency.LEASE, Consistency.LINEARIZABLE
+    return (Consistency(reads),)
+
+
+def requests_of(call: Call, workload: str, reads: Iterable[Consistency]) -> tuple[Request, ...]:
+    """Return the requests to send in turn; the first unanswered one, or the last, ends the call."""
+    return tuple(dict.fromkeys(request_of(call, workload, it) for it in reads))
+
+
 def request_of(call: Call, workload: str, reads: Consistency = Consistency.LINEARIZABLE) -> Request:
     """Translate a call of the workload named ``workload`` into a request to the store.
 

@@ -22,19 +22,20 @@ from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.gateway_client import ACK_PORT, HTTP_PORT, GatewayClient, gateway_problem
 from hearsay.lab.cluster.requests import (
     GRACE_MS,
+    consistencies_of,
     outcome_of,
     policy_of,
-    request_of,
+    requests_of,
     session_timeouts,
 )
 from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
 from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
-from hearsay.lab.own_faults import CLOCK_FAILOVER, GOSSIP_CUT, PULL_CUT, TRANSFER_CUT
+from hearsay.lab.own_faults import CLOCK_CUT, CLOCK_FAILOVER, GOSSIP_CUT, PULL_CUT, TRANSFER_CUT
 from hearsay.nemesis.conditions import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.gossip_raft.core.client_session import Retries
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Retries
 from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss, outsiders
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -125,20 +126,29 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         smart=True, never_blocks=True, grace_ms=GRACE_MS, interleaves_transactions=False
     )
     defaults = Defaults(
-        options={it: {"deletes-percent": DELETES_PERCENT} for it in ("register", "cas-register")}
+        options={
+            "register": {"deletes-percent": DELETES_PERCENT},
+            "cas-register": {"deletes-percent": DELETES_PERCENT},
+            "append": {"refused-percent": 10},
+            "echo": {"payloads": "texts"},
+        }
     )
     recovery_timeout_s = 30.0
     gossip_cut = GOSSIP_CUT
     pull_cut = PULL_CUT
     transfer_cut = TRANSFER_CUT
+    clock_cut = CLOCK_CUT
     clock_failover = CLOCK_FAILOVER
 
     bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
-    reads: Literal["linearizable", "local", "lease"] = "linearizable"
+    reads: Literal["linearizable", "local", "lease", "mixed"] = "linearizable"
     retries: Literal["none", "exactly-once"] = "none"
     gateway: bool = option(
         False,
         "run a gateway beside each node, for the workload log and for reads of one key over HTTP",
+    )
+    founders: int = option(
+        0, "number of nodes that form the cluster, to which the others are added; 0 means all"
     )
 
     @property
@@ -154,9 +164,10 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         return Campaign(
             variants={
                 **LIVE_VALUES,
-                "reads": ("lease",),
+                "reads": ("lease", "mixed"),
                 "retries": ("exactly-once",),
                 "gateway": (True,),
+                "founders": (2,),
             },
             nodes=(5, 1),
             # Leases rely on the rate of monotonic clocks, but not on wall clocks.
@@ -180,10 +191,17 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     async def command(self, node: Node) -> list[str] | list[list[str]]:
         if node.starts:  # After its failures, the old connection would wait before the next try.
             await self.control.disconnect(NodeId(node.name))
+        founders = self._founders(node)
         spec = NodeSpec(
             id=NodeId(node.name),
             address=_address(node),
-            peers=_peers(node),
+            # The log has the addresses of added nodes, unless the node has lost it.
+            peers={
+                NodeId(peer): address
+                for peer, address in node.peers.items()
+                if peer in founders or node.is_damaged
+            },
+            members=founders,
             directory=node.directory,
             timing=self.timing(node.workload),
             topology=self.topology(),
@@ -201,6 +219,9 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         # As a program of the node, the gateway has its links, and is killed and paused with it.
         return [program, self._gateway_command(node)] if self.gateway else program
 
+    def _founders(self, node: Node) -> tuple[NodeId, ...]:
+        return tuple(map(NodeId, sorted(node.members)))[: self.founders or None]
+
     def _gateway_command(self, node: Node) -> list[str]:
         return [
             *module_command(GATEWAY_MODULE),
@@ -211,7 +232,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             *(("--bug", self.bug) if self.bug else ()),
         ]
 
-    def setup(self, nodes: Sequence[Node]) -> None:
+    async def setup(self, nodes: Sequence[Node]) -> None:
         run = _run_of(nodes[0])
         self._cluster = run.name
         self._client_log = ClientLog(run / "clients.jsonl")
@@ -219,6 +240,9 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         addresses = {NodeId(node.name): _address(node) for node in nodes}
         self.control = Control(addresses, self._cluster)
         self._closing.push_async_callback(self.control.disconnect, *addresses)
+        for node in nodes:
+            if node.name not in self._founders(node):
+                await self.add_node(node, nodes)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
         del nodes
@@ -241,7 +265,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             witness=self._client_log.record_attempt,
             redirects=self._redirects,
         )
-        reads = Consistency(self.reads)
+        reads = consistencies_of(self.reads)
         gateway = GatewayClient(node, reads, self._client_log) if self.gateway else None
         return SessionClient(session, node.workload, reads, gateway)
 
@@ -290,8 +314,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             if over():
                 return Evidence("; ".join((*said, f"{name} did not rejoin in time")), effect=False)
             if missing:  # ``None`` means that nobody can tell yet whether it is a member.
-                # The others go on using its proxies: their configuration overrides this address.
-                request = AddServer(name, _address(node))
+                request = AddServer(name, node.address_of(name))
                 said.append((await self.control.administer(request, f"{name} was added")).words)
             await pause(POLL_INTERVAL_S)
         return Evidence("; ".join(said), effect=True)
@@ -311,10 +334,6 @@ def _address(node: Node) -> str:
     return f"{node.host}:{node.port()}"
 
 
-def _peers(node: Node) -> dict[NodeId, str]:
-    return {NodeId(peer): address for peer, address in node.peers.items()}
-
-
 def _names(nodes: Sequence[Node]) -> tuple[NodeId, ...]:
     return tuple(NodeId(node.name) for node in nodes)
 
@@ -329,7 +348,7 @@ system: Final = GossipRaft()
 class SessionClient:
     """A client that translates calls into requests of one session, and replies into outcomes.
 
-    Read requests use the consistency level given as ``reads``, unless the workload itself
+    Read requests use the consistency levels given as ``reads``, unless the workload itself
     asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
     """
 
@@ -337,7 +356,7 @@ class SessionClient:
         self,
         session: GrpcClient,
         workload: str,
-        reads: Consistency,
+        reads: Sequence[Consistency],
         gateway: GatewayClient | None = None,
     ) -> None:
         self._gateway = gateway
@@ -350,8 +369,10 @@ class SessionClient:
         if self._gateway is not None and self._gateway.has_route(call):
             self.asked = ""
             return await self._gateway.call(call)
-        request = request_of(call, self._workload, self._reads)
-        ending = await self._session.call(request)
+        first, *later = requests_of(call, self._workload, self._reads)
+        ending = await self._session.call(first)
+        while later and isinstance(ending, CallAnswered):
+            ending = await self._session.call(later.pop(0))
         self.asked = self._session.asked or ""
         return outcome_of(call, ending)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import deque
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Sequence
 from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar, assert_never
 
@@ -29,14 +29,16 @@ from hearsay.driver.nemesis_steps import NemesisSteps
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.op import ProcessId
-from hearsay.lab.cluster.requests import outcome_of, request_of
+from hearsay.lab.cluster.requests import outcome_of, requests_of
 from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import Leads, Occurrence, Restarts, Succession
 from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
     ClientPolicy,
     Ending,
+    Request,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -74,7 +76,7 @@ class SimulatedRun:
         rng: random.Random,
         timeouts: SessionTimeouts,
         policy: ClientPolicy,
-        reads: Consistency,
+        reads: Sequence[Consistency],
     ) -> None:
         self.events: Final[list[Event]] = [opening]
         self.problem: str | None = None
@@ -128,7 +130,8 @@ class SimulatedRun:
                 case WriteEvent(event=event):
                     self.events.append(event)
                 case Dispatch(process=process, call=call):
-                    self._dispatch(process, call)
+                    requests = requests_of(call, self._workload.name, self._reads)
+                    self._dispatch(process, call, requests)
                 case WaitUntil(time=time):
                     self._poll.set(time)
                 case OpenClient(process=process, contact=contact):
@@ -151,20 +154,24 @@ class SimulatedRun:
 
     # --- calls -----------------------------------------------------------------------
 
-    def _dispatch(self, process: ProcessId, call: Call) -> None:
+    def _dispatch(self, process: ProcessId, call: Call, requests: Sequence[Request]) -> None:
         # The call may end at once, and the driver must not hear of that while its effects are still
         # being carried out.  So schedule the call as a separate event.
-        self._scheduler.at(self._now, self._call, (process, call))
+        self._scheduler.at(self._now, self._call, (process, call, requests))
 
-    def _call(self, what: tuple[ProcessId, Call]) -> None:
-        process, call = what
+    def _call(self, what: tuple[ProcessId, Call, Sequence[Request]]) -> None:
+        process, call, (request, *later) = what
         client = self._clients.get(process)
         if client is None:
             return
-        request = request_of(call, self._workload.name, self._reads)
-        client.call(request, partial(self._completed, process, call))
+        client.call(request, partial(self._completed, process, call, later))
 
-    def _completed(self, process: ProcessId, call: Call, ending: Ending) -> None:
+    def _completed(
+        self, process: ProcessId, call: Call, later: Sequence[Request], ending: Ending
+    ) -> None:
+        if later and isinstance(ending, CallAnswered):
+            self._dispatch(process, call, later)
+            return
         try:
             outcome: Outcome = outcome_of(call, ending)
         except Exception as error:  # noqa: BLE001  # The call was executed despite the error.

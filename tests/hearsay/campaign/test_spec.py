@@ -228,7 +228,11 @@ def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
     tasks = tasks_of(spec, 7)
     assert [(it.live, it.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
     assert {(it.given["workload"], it.given["nodes"]) for it in tasks} == {("append", 5)}
-    assert tasks[2].given["workload_options"] == {"clients": "roaming", "retries": "exactly-once"}
+    assert tasks[2].given["workload_options"] == {
+        "clients": "roaming",
+        "retries": "exactly-once",
+        "refused-percent": 10,  # The cluster's default.
+    }
     assert text != read_spec(file)[1], "a campaign with other options is not resumed"
 
 

@@ -10,6 +10,7 @@ from pkgutil import resolve_name
 import pytest
 
 from hearsay.cli.waiting import EXPLAINING
+from hearsay.lab.cluster.requests import consistencies_of
 from hearsay.runs.resolve import READS
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -87,4 +88,4 @@ def test_table_names_every_bundled_system_and_only_what_exists() -> None:
 
 
 def test_reads_that_can_be_asked_for_are_those_of_the_built_in_cluster() -> None:
-    assert set(READS) == {consistency.value for consistency in Consistency}
+    assert {it for reads in READS for it in consistencies_of(reads)} == set(Consistency)

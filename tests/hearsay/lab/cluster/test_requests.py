@@ -29,7 +29,13 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.lab.cluster.requests import UnsupportedCall, outcome_of, request_of
+from hearsay.lab.cluster.requests import (
+    UnsupportedCall,
+    consistencies_of,
+    outcome_of,
+    request_of,
+    requests_of,
+)
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -146,6 +152,16 @@ MALFORMED: list[tuple[Call, Ending]] = [
 @pytest.mark.parametrize(("call", "request_"), REQUESTS)
 def test_each_call_has_its_request(call: Call, request_: Request) -> None:
     assert request_of(call, "register") == request_
+
+
+def test_mixed_reads_are_made_twice_but_writes_once() -> None:
+    mixed = consistencies_of("mixed")
+    assert requests_of(Read("x"), "register", mixed) == (
+        ReadKeys(("x",), Consistency.LEASE),
+        ReadKeys(("x",), Consistency.LINEARIZABLE),
+    )
+    writes = (call for call, request in REQUESTS if isinstance(request, Execute))
+    assert {len(requests_of(call, "register", mixed)) for call in writes} == {1}
 
 
 @pytest.mark.parametrize(("call", "ending", "outcome"), OUTCOMES)

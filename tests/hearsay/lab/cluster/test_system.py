@@ -42,7 +42,7 @@ async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
             directory=tmp_path / "test" / "nodes" / "n0",
             members={"n0": {"client": fake.address}},
         )
-        cluster.setup([node])
+        await cluster.setup([node])
         first, second = (cluster.connect(replace(node, process=process)) for process in (0, 1))
         outcomes = [await each.call(Write("x", 1)) for each in (first, second)]
         await first.close()

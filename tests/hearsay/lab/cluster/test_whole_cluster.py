@@ -9,6 +9,10 @@ import pytest
 
 import hearsay
 from hearsay import JudgedRun, Ok, Read, Write
+from hearsay.system_under_test.gossip_raft.runtime.configuration import (
+    FILE_NAME,
+    load_configuration,
+)
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
@@ -42,3 +46,12 @@ def test_calls_go_through_gateways_that_fail_with_their_nodes(
     assert ("indexes" in done.verdicts) == (workload == "log")
     reads = [op.outcome for op in done.history.ops if isinstance(op.call, Read)]
     assert any(not isinstance(it, Ok) and "gateway" in it.reason for it in reads)
+
+
+def test_an_added_node_is_reached_by_the_address_in_the_log(tmp_path: Path) -> None:
+    done = run(tmp_path, workload="log", set={"gateway": "yes", "founders": 2})
+    assert done.impact is not None
+    assert done.impact.exercised["membership changes"]
+    files = sorted(tmp_path.glob(f"log/*/nodes/*/{FILE_NAME}"))
+    known = [" ".join(load_configuration(file).addresses) for file in files]
+    assert known == ["n0 n1", "n0 n1", "n0 n1 n2"]

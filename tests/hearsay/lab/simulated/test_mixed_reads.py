@@ -1,0 +1,58 @@
+"""The fault "clock-cut" breaks leases, and mixed reads show whether other reads suffer from it."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
+from hearsay.runs.options import GivenOptions
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+
+
+class SharesLease(Rules):
+    """After the first lease read, all reads rely on the lease."""
+
+    was_asked = False
+
+    def may_use_lease(self, consistency: Consistency) -> bool:
+        self.was_asked |= consistency is Consistency.LEASE
+        return self.was_asked
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("reads", "rules", "is_stale"),
+    [
+        ("lease", Rules, True),
+        ("mixed", Rules, False),
+        ("mixed", SharesLease, True),
+        ("linearizable", SharesLease, False),
+    ],
+)
+def test_only_checked_reads_that_use_the_lease_are_stale(
+    reads: str, rules: type[Rules], is_stale: bool
+) -> None:
+    mutant = Mutant(name="test", summary="", breaks=(), rules=rules)
+    given: GivenOptions = {
+        "workload": "register",
+        "nodes": 3,
+        "faults": ("clock-cut",),
+        "reads": reads,
+    }
+    verdicts = (simulate(draw_plan(seed, given), mutant).verdict(Budget()) for seed in range(20))
+    assert any(isinstance(verdict, Invalid) for verdict in verdicts) == is_stale
+
+
+@pytest.mark.parametrize(
+    ("fault", "reads"),
+    [("clock-cut", {"linearizable"}), ("clock:drift", {"linearizable", "lease"})],
+)
+def test_seeds_choose_no_lease_reads_for_given_faults_that_break_leases(
+    fault: str, reads: set[str]
+) -> None:
+    assert {draw_plan(seed, {"faults": (fault,)}).options.reads for seed in range(20)} == reads
