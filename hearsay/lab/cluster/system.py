@@ -310,7 +310,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         name = NodeId(node.name)
         said: list[str] = []
         over = deadline_after(READMISSION_TIMEOUT_S)
-        while (missing := outsiders([name], (await self.control.statuses()).values())) != ():
+        while (missing := await self.control.outsiders([name])) != ():
             if over():
                 return Evidence("; ".join((*said, f"{name} did not rejoin in time")), effect=False)
             if missing:  # ``None`` means that nobody can tell yet whether it is a member.
@@ -415,6 +415,13 @@ class Control:
         sound = [other for other, status in statuses.items() if not _recovers(other, status)]
         memberships = [status.membership for status in statuses.values()]
         return obstacle_to_loss(node, memberships, sound, stays=stays)
+
+    async def outsiders(self, nodes: Sequence[NodeId]) -> tuple[NodeId, ...] | None:
+        """Return which of ``nodes`` are not members; ``None`` if nobody can tell yet."""
+        statuses = (await self.statuses()).values()
+        # Without a leader, all who answer may have missed a removal, or lost it with their disks.
+        has_leader = any(status.role == "leader" for status in statuses)
+        return outsiders(nodes, statuses) if has_leader else None
 
     async def administer(self, request: Administration, success: str) -> Evidence:
         """Send ``request`` to the leader; report the text ``success`` if it succeeds."""

@@ -1,16 +1,20 @@
-"""Which processes of a live run share their connections to the built-in cluster."""
+"""How a live run connects its processes to the built-in cluster, and finds its members."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from hearsay import Node, Ok, Write
-from hearsay.lab.cluster.system import system
+from hearsay.lab.cluster.system import Control, system
 from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.core.types import Membership
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from tests.hearsay.lab.cluster.test_settling import A, B, status
+from tests.system_under_test.gossip_raft.records import at
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import RESULTS, FakeNode
 
 
@@ -53,3 +57,16 @@ async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
         await cluster.teardown([node])
     assert outcomes == [Ok()] * 4
     assert (Connections.opened - opened, Connections.closed - closed) == (expected, expected)
+
+
+async def test_a_wiped_node_cannot_vouch_for_its_membership(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    statuses = {A: status(A, "follower", at(0, 0), term=0, recovering=True)}
+    control = Control({}, "test")
+    monkeypatch.setattr(control, "statuses", AsyncMock(return_value=statuses))
+    assert await control.outsiders([A]) is None
+    statuses[B] = status(B, "leader", at(2, 5), membership=Membership((B,)))
+    assert await control.outsiders([A]) == (A,)
+    statuses[B] = status(B, "leader", at(2, 6), membership=Membership((A, B)))
+    assert await control.outsiders([A]) == ()
