@@ -70,13 +70,17 @@ def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> 
 
 
 @pytest.mark.deep
-def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs() -> None:
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: int) -> None:
     spec = spec_of("nightly")
-    tasks = [task for task in tasks_of(spec, 1, choices_of(spec)) if not task.is_probe]
+    tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
     live = [task for task in tasks if task.live][:300]
     assert {task.given["workload"] for task in live} == set(WORKLOADS)
-    tried = {kind for task in live for kind in task.given["faults"]}
-    assert tried >= {*catalogue_of(system).distinct()} - {"damage:truncate", "damage:restore"}
+    # A pool's runs name variants instead of their kinds, so compare what the names stand for.
+    supported = catalogue_of(system).supported()
+    tried = {form for task in live for kind in task.given["faults"] for form in supported[kind]}
+    untried = {kind for kind, forms in supported.items() if not tried.issuperset(forms)}
+    assert untried == {"damage:truncate", "damage:restore"}  # No Raft node survives these.
     simulated = [task for task in tasks[: live[-1].number] if not task.live]
     live_s, simulated_s = (sum(it.expected_seconds for it in some) for some in (live, simulated))
     assert live_s > 4 * simulated_s
