@@ -31,6 +31,7 @@ from hearsay.histories.cluster.trace import (
 SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
 
 ISOLATE: Final = "partition:isolate"
+PAUSE: Final = "pause"
 SHUN: Final = "partition:shun"
 """The fault that cuts some links to the leader, but leaves all nodes available.
 
@@ -151,7 +152,8 @@ class _Peace:
         self.end = max((event.time for event in events if hasattr(event, "time")), default=0)
         self.spans = list(spans_of(events, frozenset(nodes)))
         self._starts = [span.since for span in self.spans]
-        self.isolations = tuple(_isolations(events))
+        self.isolations = tuple(_intervals_of(ISOLATE, events))
+        self.pauses = tuple(_intervals_of(PAUSE, events))
         self.transfers = any(span.transfers for span in self.spans)
 
     def over(self, since: float, until: float) -> list[Period] | None:
@@ -250,12 +252,12 @@ def _leaves_the_rest(kind: str) -> bool:
     return kind == ISOLATE or (bool(effects & STOPS) and Effect.FORGETS not in effects)
 
 
-def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
-    """Yield (node, since, until) for each node that a fault cut off from all others."""
+def _intervals_of(kind: str, events: Iterable[Event]) -> Iterator[tuple[str, int, int]]:
+    """Yield (node, since, until) for each node that a fault of this ``kind`` hit."""
     held: dict[int, FaultBegan] = {}
     for event in events:
         match event:
-            case FaultBegan(fault=number) if event.kind == ISOLATE:
+            case FaultBegan(fault=number) if event.kind == kind:
                 held[number] = event
             case FaultEnded(time=time, fault=number) if number in held:
                 began = held.pop(number)
@@ -409,6 +411,10 @@ def _stubborn(
     """Yield an anomaly for each leader that kept leading too long after it was cut off."""
     for node, since, until in peace.isolations:
         by = since + patience.abdicate
+        # A paused leader cannot step down, and takes the messages that have waited for new ones.
+        for paused, began, resumed in sorted(peace.pauses):
+            if paused == node and began <= by:
+                by = max(by, resumed + patience.abdicate)
         spans = peace.over(since, by) if by <= until else None
         if spans is None or len(peace.nodes) == 1:
             continue
@@ -417,7 +423,7 @@ def _stubborn(
                 yield _anomaly(
                     "leads without a majority",
                     f"{node}, leader of term {led.term}, was cut off at {since / 1e9:.3f} s, but"
-                    f" still led {patience.abdicate / 1e9:.1f} s later",
+                    f" still led {(by - since) / 1e9:.1f} s later",
                     node,
                     since=since,
                     at=by,

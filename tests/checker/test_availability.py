@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+import pytest
 from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
@@ -197,6 +198,31 @@ def test_a_leader_that_is_cut_off_gives_up() -> None:
         RoleChanged(at=260, role="leader", term=2),
     ]
     assert kinds(story, events) == set()
+
+
+@pytest.mark.parametrize(
+    ("node", "since", "until", "is_late"),
+    [
+        ("n0", 200, 250, False),
+        ("n0", 190, 240, False),
+        ("n0", 215, 240, False),
+        ("n0", 200, 225, True),
+        ("n0", 225, 250, True),
+        ("n0", 100, 150, True),
+        ("n1", 200, 250, True),
+    ],
+)
+def test_a_leader_must_step_down_only_after_running_for_long_enough(
+    node: str, since: int, until: int, is_late: bool
+) -> None:
+    events: list[FaultBegan | FaultEnded] = [
+        FaultBegan(time=Nanos(200), fault=0, kind="partition:isolate", nodes=("n0",), detail=""),
+        FaultBegan(time=Nanos(since), fault=1, kind="pause", nodes=(node,), detail=""),
+        FaultEnded(time=Nanos(250), fault=0, evidence=""),
+        FaultEnded(time=Nanos(until), fault=1, evidence=""),
+    ]
+    events.sort(key=lambda event: event.time)
+    assert kinds(quiet(), events) == ({"leads without a majority"} if is_late else set())
 
 
 def test_one_whose_links_are_only_slow_may_lead_on() -> None:
