@@ -226,7 +226,9 @@ class Conductor:
         self._do("running", _Asking(self._next), total)
 
     def _next(self) -> Item | None:
-        probes = (task for task in self._starts.probes_due() if task.number not in self._begun)
+        due = (task for task in self._starts.probes_due() if task.number not in self._begun)
+        # However late it is, the user must learn whether the system starts at all.
+        probes = (task for task in due if self.is_stuck or self._has_room(task))
         if (task := next(chain(probes, self._waiting), None)) is None:
             return self._urgent()
         self._begun.add(task.number)

@@ -71,7 +71,20 @@ def test_a_run_that_fails_by_chance_drops_nothing(tmp_path: Path) -> None:
     assert sum(not task.is_probe for task in workers.made) > 50
 
 
-def test_a_system_that_never_starts_ends_the_campaign(tmp_path: Path) -> None:
+def test_no_value_is_tried_alone_once_the_time_is_over(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    workers = Workers(lambda task: task.number == 1)
+    monkeypatch.setattr(Conductor, "seconds", property(lambda _: 600 if workers.made[1:] else 0))
+    assert dropped(tmp_path, workers) == {}
+    assert [task.number for task in workers.made] == [0, 1]
+
+
+@pytest.mark.parametrize("elapsed_s", [0, 600])
+def test_a_system_that_never_starts_ends_the_campaign(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, elapsed_s: int
+) -> None:
+    monkeypatch.setattr(Conductor, "seconds", elapsed_s)
     workers = Workers(lambda _: True)
     with pytest.raises(CannotRun):
         dropped(tmp_path, workers)
