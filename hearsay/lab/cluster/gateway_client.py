@@ -75,9 +75,10 @@ class GatewayClient:
                         objects[half : half + len(rest)] = rest
                         return outcome_of_log_read(first, objects)
             case ReadKeys(keys=(key,), consistency=consistency):
-                answer = await self._http.get(
-                    f"/kv/{key}", params={"consistency": consistency.value}
-                )
+                # Users rely on the default being linearizable, so the checker must see the default.
+                is_default = consistency is Consistency.LINEARIZABLE
+                query = {} if is_default else {"consistency": consistency.value}
+                answer = await self._http.get(f"/kv/{key}", params=query)
                 if answer.is_success:
                     return Ok(answer.json()["value"])
             case _:

@@ -15,13 +15,15 @@ from hearsay.lab.cluster.requests import consistencies_of
 
 @pytest.mark.parametrize(
     ("status", "outcome"),
-    [(200, Ok("linearizable")), (503, Failed('HTTP 503: {"value":"lease"}'))],
+    [(200, Ok("default")), (503, Failed('HTTP 503: {"value":"lease"}'))],
 )
-async def test_a_mixed_read_ends_with_the_linearizable_answer_or_the_first_refusal(
+async def test_a_mixed_read_ends_with_a_read_of_default_consistency_or_the_first_refusal(
     status: int, outcome: Ok | Failed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def answer(_: object, request: httpx.Request) -> httpx.Response:
-        return httpx.Response(status, json={"value": request.url.params.get("consistency")})
+        return httpx.Response(
+            status, json={"value": request.url.params.get("consistency", "default")}
+        )
 
     monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", answer)
     node = Node(name="n0", ports={HTTP_PORT: 1}, directory=tmp_path, workload="register")
