@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from hearsay.base.names import NodeId
 from hearsay.histories.cluster.event import Wait
@@ -10,6 +11,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, St
 from hearsay.system_under_test.gossip_raft.core.types import Position
 
 Statuses = Mapping[NodeId, Status]
+
+_STILL_RECOVERING: Final = "has all entries again after losing its disk, but still does not vote"
 
 
 def waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
@@ -52,11 +55,10 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
     """
     status = statuses[node]
     voters = status.membership.voters
-    own = _record(status, node)
     others = tuple(voter for voter in voters if voter != node)
     if node not in voters:
         return Wait(node, voters, "it is not a voter, so another node must become leader")
-    if own is not None and own.recovering:
+    if is_recovering(node, status):
         return Wait(node, others, "it has lost its disk, so another node must become leader")
     if status.role == "follower" and status.leader is not None:
         return Wait(node, (), f"it does not campaign, because it still {belief(status)}")
@@ -84,8 +86,7 @@ def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None
     status = statuses.get(voter)
     if status is None:
         return "does not answer"
-    own = _record(status, voter)
-    if own is not None and own.recovering:
+    if is_recovering(voter, status):
         return "has lost its disk and does not vote yet"
     if status.last > candidate.last:
         return f"has a newer log, up to {_position(status.last)}"
@@ -156,6 +157,9 @@ def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[W
             f"it has all entries, but its commit point is {status.commit.index} and it has applied"
             f" entries up to {status.applied}",
         )
+    elif is_recovering(node, status):
+        peers = tuple(peer for peer in status.membership.members if peer != node)
+        yield Wait(node, peers, f"it {_STILL_RECOVERING}")
 
 
 def _for_entries(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
@@ -219,7 +223,7 @@ def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) 
 def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
     """Return why the cluster is not at rest; ``None`` if it is.
 
-    At rest there is one leader, and all nodes have the same log, committed and applied.
+    At rest there is one leader, and all nodes vote and have the same log, committed and applied.
     """
     silent = [node for node in nodes if node not in statuses]
     if silent:
@@ -239,7 +243,16 @@ def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -
             return f"{node} {belief(status)}, but {leaders[0]} leads"
         if behind := _unfinished(node, status, leaders[0], leader.last):
             return behind
+        # Recovery needs an answer from every member, so it cannot end while one is gone for good.
+        if is_recovering(node, status) and set(status.membership.members) <= set(nodes):
+            return f"{node} {_STILL_RECOVERING}"
     return None
+
+
+def is_recovering(node: NodeId, status: Status) -> bool:
+    """Return whether ``node`` has lost its disk, and neither votes nor counts in quorums yet."""
+    record = _record(status, node)
+    return record is not None and record.recovering
 
 
 def _mistaken(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str:

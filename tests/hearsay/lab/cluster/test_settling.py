@@ -72,6 +72,17 @@ def test_a_cluster_at_rest_waits_for_nothing() -> None:
     assert waits(NODES, {A: status(A, "leader", last, leader=A), **at_rest}) == ()
 
 
+def test_a_node_that_lost_its_disk_must_vote_again_unless_a_member_is_gone() -> None:
+    statuses = {
+        A: status(A, "leader", at(2, 5), leader=A),
+        B: status(B, "follower", at(2, 5), leader=A, recovering=True),
+        C: status(C, "follower", at(2, 5), leader=A),
+    }
+    assert disagreement(NODES, statuses) is not None
+    assert [(wait.node, wait.awaits) for wait in waits(NODES, statuses)] == [(B, (A, C))]
+    assert disagreement((A, B), statuses) is None
+
+
 def test_nodes_that_pull_from_each_other_are_a_circle() -> None:
     statuses = {
         A: status(A, "leader", at(2, 9), leader=A),
