@@ -10,7 +10,7 @@ from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.faults.clock import DriftClock, SkewClock
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.operator import TransferLeadership
-from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.kinds import FaultKind, Simultaneous, always
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader
@@ -50,6 +50,10 @@ TRANSFER_CUT: Final = FaultKind(
         )
     ),
 )
+PAUSE_CUT: Final = FaultKind(
+    "the leader is isolated and paused, so it wakes to calls before it hears of its successor",
+    always(Simultaneous((Isolate(Leader()), Pause(Leader())))),
+)
 CLOCK_CUT: Final = FaultKind(
     "the leader is isolated while its clock is so slow that it outlasts its successor's election",
     always(Simultaneous((DriftClock(Leader(), -500_000), Isolate(Leader())))),
@@ -75,6 +79,7 @@ SIMULATED: Final = replace(
         **STOCK.kinds,
         "clock-cut": CLOCK_CUT,
         "gossip-cut": GOSSIP_CUT,
+        "pause-cut": PAUSE_CUT,
         "pull-cut": PULL_CUT,
         "transfer-cut": TRANSFER_CUT,
     },

@@ -28,9 +28,16 @@ from hearsay.lab.cluster.requests import (
     requests_of,
     session_timeouts,
 )
-from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
+from hearsay.lab.cluster.settling import disagreement, disconnection, is_recovering, rest, waits
 from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
-from hearsay.lab.own_faults import CLOCK_CUT, CLOCK_FAILOVER, GOSSIP_CUT, PULL_CUT, TRANSFER_CUT
+from hearsay.lab.own_faults import (
+    CLOCK_CUT,
+    CLOCK_FAILOVER,
+    GOSSIP_CUT,
+    PAUSE_CUT,
+    PULL_CUT,
+    TRANSFER_CUT,
+)
 from hearsay.nemesis.conditions import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.resolve import clients_of
@@ -137,6 +144,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     gossip_cut = GOSSIP_CUT
     pull_cut = PULL_CUT
     transfer_cut = TRANSFER_CUT
+    pause_cut = PAUSE_CUT
     clock_cut = CLOCK_CUT
     clock_failover = CLOCK_FAILOVER
 
@@ -412,7 +420,7 @@ class Control:
         its disk, and ``False`` if it would be removed from the cluster.
         """
         statuses = await self.statuses()
-        sound = [other for other, status in statuses.items() if not _recovers(other, status)]
+        sound = [other for other, status in statuses.items() if not is_recovering(other, status)]
         memberships = [status.membership for status in statuses.values()]
         return obstacle_to_loss(node, memberships, sound, stays=stays)
 
@@ -448,7 +456,3 @@ class Control:
         except (NotConnected, NoAnswer, CodecError):
             return None
         return answer.body if isinstance(answer.body, Status) else None
-
-
-def _recovers(node: NodeId, status: Status) -> bool:
-    return any(record.node == node and record.recovering for record in status.records)

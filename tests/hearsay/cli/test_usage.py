@@ -118,7 +118,7 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(names_of_workloads())
     listed = hearsay_here("list", "faults")
     kinds, _, _ = listed.stdout.partition("\n\n")
-    own = ("clock-cut", "clock-failover", "gossip-cut", "pull-cut", "transfer-cut")
+    own = ("clock-cut", "clock-failover", "gossip-cut", "pause-cut", "pull-cut", "transfer-cut")
     assert re.findall(r"^\S+", kinds, re.MULTILINE) == [*KINDS, *own]
     as_json = json.loads(hearsay_here("list", "faults", "--json").stdout)
     assert [fault["kind"] for fault in as_json] == [*FAULT_KINDS, *own]

@@ -74,7 +74,7 @@ def test_seeds_switch_features_off_as_well_as_on() -> None:
     assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4}
     everything = {*SIMULATED.routine()} - {"calls"} | {*variants_of("calls")}
     everything.remove("disk:quota")  # A simulated disk has no files, so that is its disk:full.
-    everything.remove("clock-cut")  # It is only clock:rate and partition:isolate at once.
+    everything -= {"clock-cut", "pause-cut"}  # Each is only two of the others at once.
     assert everything in [{*plan.options.faults} for plan in plans]
     assert {"snapshot_entries_max" in plan.world.node for plan in plans} == {True, False}
     assert {plan.world.network.weather.is_fair for plan in plans} == {True, False}
