@@ -226,8 +226,6 @@ def _system(
         workload=chosen.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
-        client_processes=options.client_processes,
-        concurrency=options.concurrency,
         messages=run.messages,
     )
     running.guarded.shapes = shapes_of(chosen.answers)

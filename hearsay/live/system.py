@@ -40,7 +40,6 @@ from hearsay.system_under_test.nodes.polling import Polling
 from hearsay.system_under_test.processes.errors import ProcessFailed, SideEffect
 from hearsay.system_under_test.system import Settling, System, knows_leader, overrides
 from hearsay.system_under_test.user_code.client import Connections, OperationClient, RoutedClient
-from hearsay.system_under_test.user_code.client_processes import ClientProcesses
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import logging_to
 from hearsay.workloads.client_options import Contact
@@ -78,8 +77,6 @@ class LiveSystem:
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
-        client_processes: int = 1,
-        concurrency: int = 1,
         messages: Path = Path(os.devnull),
     ) -> None:
         """Make the network, without starting anything.
@@ -93,8 +90,6 @@ class LiveSystem:
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
-            client_processes: If it is above 1, the clients run in so many child processes.
-            concurrency: The number of clients, which these share.
             messages: The file for the record of all messages, if they pass a router.
 
         Raises:
@@ -127,11 +122,6 @@ class LiveSystem:
         self.nodes.on_start = self.events.started
         self._alarms = LogWatch(self.logs, system.logs.alarms)
         self._attach(faults, rng)
-        self._remote_clients = (
-            ClientProcesses(self.guarded, client_processes, concurrency)
-            if client_processes > 1
-            else None
-        )
         self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._leader: str | None = None
@@ -177,13 +167,9 @@ class LiveSystem:
     async def __aenter__(self) -> Self:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
-            if self._remote_clients is not None:
-                await self._remote_clients.start()
             self.guarded.open()
             await self._start_first()
             await self.guarded.setup(self.nodes.all)
-            if self._remote_clients is not None:
-                self._remote_clients.share_setup()
             await self.disks.begin()
             for look in (self._report_alarms, self._links.look, self.disks.catch_up):
                 self._watch(look)
@@ -220,8 +206,6 @@ class LiveSystem:
         await self.nodes.stop_starting()
         left = itertools.chain.from_iterable(self._unfinished.values())
         await all_of(client.close() for connections in left for client in connections.values())
-        if self._remote_clients is not None:
-            await self._remote_clients.close()
         if self.nodes.is_set_up:
             await self._links.heal()
             await self._operator.close()
@@ -250,8 +234,6 @@ class LiveSystem:
         nodes = self._views.of_client(process, self.nodes.all)
         serves = nodes.__contains__ if self.guarded.system.clients.smart else self.nodes.serves
         choose = self._chooser(self._contacts or self.names, contact)
-        if self._remote_clients is not None:
-            return self._remote_clients.client(process, contact, nodes, serves, choose)
         return RoutedClient(self.guarded, nodes, serves, choose, self._unfinished[contact])
 
     def _chooser(self, nodes: Sequence[str], contact: int) -> Callable[[], str]:

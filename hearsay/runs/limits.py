@@ -59,7 +59,6 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "nodes": AllowedRange(1, NODES_MAX),
     "at-once": AllowedRange(1, 9),
     "concurrency": AllowedRange(1, 1_000),
-    "client-processes": AllowedRange(1, 64),
     "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),
     "failover-time": AllowedRange(0, _DAY_S, " seconds", above=True),
     "rate": AllowedRange(0, 1_000_000, " operations a second", above=True),

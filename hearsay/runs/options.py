@@ -235,16 +235,6 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=CLIENTS,
         ),
     ] = 10
-    client_processes: Annotated[
-        int,
-        RunOption(
-            help="Number of processes in which the clients run. Several can use more cores, but "
-            "clients then share no memory.",
-            only_live=True,
-            group=CLIENTS,
-            metavar="N",
-        ),
-    ] = 1
     rate_hz: Annotated[
         float,
         RunOption(

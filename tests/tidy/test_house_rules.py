@@ -53,7 +53,6 @@ EXEMPT = {
         "system_under_test/databases/pysyncobj.py",
         "time.sleep",
     ): "it has only what a user's file has",
-    ("system_under_test/user_code/client_processes.py", "pickle.loads"): "it comes from our forks",
     ("hearsay/machine/machine.py", "pickle.loads"): "it comes from our machine",
     ("hearsay/machine/machine.py", "time.sleep"): "it is in virtual time",
     ("hearsay/machine/first_process.py", "time.monotonic_ns"): "it is in virtual time",

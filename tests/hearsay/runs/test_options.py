@@ -35,7 +35,6 @@ EVERY = RunOptions(
     schedule="faults.toml",
     time_s=12.5,
     concurrency=7,
-    client_processes=2,
     rate_hz=20.0,
     operation_timeout_ms=700,
     reads="lease",
