@@ -13,7 +13,6 @@ from functools import cache
 from typing import Final, TypeAlias, get_args
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.base.old_names import OLD_FAULTS
 from hearsay.base.spelling import did_you_mean, not_one_of
 from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
@@ -193,8 +192,6 @@ def is_usual(name: str) -> bool:
 
 def why_unknown(name: str, known: Collection[str]) -> str:
     """Return the message for a ``name`` that is not among the ``known`` kinds and variants."""
-    if name in OLD_FAULTS:
-        return f"{name!r} is now written {OLD_FAULTS[name]}"
     kinds = dict.fromkeys(map(without_variant, known))
     if siblings := [it for it in known if it.startswith(f"{without_variant(name)}:")]:
         return not_one_of(name, siblings)

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import reduce
-from operator import getitem
 from typing import Final
 
 import msgspec
 from msgspec import Struct
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.base.old_names import OLD_FAULTS
 from hearsay.base.spelling import not_one_of
 from hearsay.histories.errors import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
@@ -155,11 +152,6 @@ def decode(text: bytes) -> Schedule:
         if isinstance(error.__cause__, MalformedSchedule):
             raise error.__cause__ from None
         field, problem = misfit_of(error)
-        if field[-2:] == ("fault", "kind"):
-            name = str(reduce(getitem, field[:-1], msgspec.json.decode(text)).get("kind"))
-            problem = (
-                f"{name!r} is now written {OLD_FAULTS[name]}" if name in OLD_FAULTS else problem
-            )
         raise MalformedSchedule(_located(field, problem)) from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedSchedule(f"not JSON: {error}") from error

@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import fields
 from difflib import get_close_matches
 from functools import cache
 from itertools import count
@@ -14,7 +15,6 @@ from typing import Any, Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import NodeId
-from hearsay.base.old_names import OLD_FAULTS, OLD_MEMBERS
 from hearsay.base.spelling import not_one_of
 from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.settings import (
@@ -35,8 +35,13 @@ NETWORKS: Final = ("proxies", "hosts")
 MEMBERS: Final = {name: base for base in BASES for name in vars(base) if not name.startswith("_")}
 """The class to which each member belongs."""
 
-_PLAIN_WORDS: Final = {"flags", "summary", "waits", "disconnected", "impose", "lift", "damage"}
-"""Old members whose names a user may well choose for something else."""
+_GROUPED: Final = {
+    field.name: f"write {group.__name__.lower()} = {group.__name__}({field.name}=...)"
+    for group in (Clients, Files, Logs)
+    for field in fields(group)
+    if field.name not in MEMBERS
+}
+"""The hint for each setting that belongs in a group, if it is written on the system itself."""
 
 _PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""
@@ -56,8 +61,9 @@ def require_complete(system: System) -> None:
 def _check_names(system: System) -> None:
     """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
     written = frozenset(name for _, name in _own_names(system))
-    for name in sorted(getattr(system, "__dict__", {}).keys() & OLD_MEMBERS.keys() - _PLAIN_WORDS):
-        raise ValueError(f"{type(system).__name__}.{name} would be ignored; {OLD_MEMBERS[name]}")
+    for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
+        if _is_surely_setting(name):
+            raise ValueError(f"{type(system).__name__}.{name} would be ignored; {_GROUPED[name]}")
     for owner, name in _own_names(system):
         if (advice := _advice(system, owner, name, written)) is not None:
             where = f"{owner.__name__}.{name} ({_place(owner, name)})"
@@ -75,10 +81,15 @@ def _advice(system: System, owner: type, name: str, written: frozenset[str]) -> 
         return order if first is base else None
     if (meant := _resembled(name, written)) is None:
         return None
-    is_certain = meant in OLD_MEMBERS.keys() - _PLAIN_WORDS and (name == meant or "_" in name)
+    is_certain = meant in _GROUPED and _is_surely_setting(name)
     if not is_certain and (name in options_of(system) or _is_used(system, name)):
         return None
-    return OLD_MEMBERS.get(meant, f"did you mean {meant}?")
+    return _GROUPED.get(meant, f"did you mean {meant}?")
+
+
+def _is_surely_setting(name: str) -> bool:
+    """Return false for plain words, such as ``events``, which a user may mean otherwise."""
+    return "_" in name or name == "refusals"
 
 
 def _own_names(system: System) -> Iterator[tuple[type, str]]:
@@ -91,8 +102,8 @@ def _own_names(system: System) -> Iterator[tuple[type, str]]:
 
 @cache  # A campaign checks its system for every run that it plans.
 def _resembled(name: str, written: frozenset[str]) -> str | None:
-    """Return the old member that ``name`` resembles, or the present one unless it is written."""
-    known = [*OLD_MEMBERS, *(member for member in MEMBERS if member not in written)]
+    """Return the grouped setting that ``name`` resembles, or the member unless it is written."""
+    known = [*_GROUPED, *(member for member in MEMBERS if member not in written)]
     close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
     return next(iter(close), None)
 
@@ -144,11 +155,6 @@ def _check_attributes(system: System) -> None:
         raise ValueError(
             f'{name}.messages is {messages!r}, not "lines", "grpc" or a MaelstromNetwork'
         )
-    tolerates = system.campaign.tolerates
-    for old, new in OLD_FAULTS.items():
-        # With the "?" a test of a prefix, such as "crash", does not pass for "crash-loop".
-        if not tolerates(old) and tolerates(f"{old}?") and system.campaign.allows(new):
-            raise ValueError(f"{name}.campaign.tolerates: {old!r} is now written {new}")
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
     require_positive(f"{name}.recovery_timeout_s", system.recovery_timeout_s)
     if system.automatic_failover not in (True, False):

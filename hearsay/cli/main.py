@@ -21,7 +21,6 @@ from typer.core import TyperCommand, TyperGroup
 from hearsay.base.errors import ExitCode
 from hearsay.base.garbage_collection import collect_seldom
 from hearsay.base.kernel_cache import before_compiling, use_kernel_cache
-from hearsay.base.old_names import OLD_COMMANDS
 from hearsay.base.spelling import did_you_mean
 from hearsay.cli.help import help_of, usage_of
 from hearsay.cli.init_ci import commands as beginning
@@ -60,11 +59,7 @@ class _Helpful:
             if hasattr(error, "possibilities"):
                 refusal: Any = error
                 flags = [it for one in ctx.command.get_params(ctx) for it in one.opts if "--" in it]
-                name = refusal.option_name
-                # A command that lacks the new option never had the old one.
-                if OLD_COMMANDS.get(name) in ("", *flags):
-                    ctx.fail(_gone(name))
-                ctx.fail(_no_such("option", name, flags))
+                ctx.fail(_no_such("option", refusal.option_name, flags))
             raise
 
 
@@ -93,17 +88,8 @@ class CommandGroup(_Helpful, TyperGroup):
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the subcommand that ``args`` begin with; suggest one if there is none."""
         if args[0] not in self.commands and not ctx.resilient_parsing:
-            # The program itself may have another name, such as "python -m hearsay".
-            typed = " ".join(["hearsay", *([ctx.info_name] if ctx.parent else []), args[0]])
-            if typed in OLD_COMMANDS:
-                ctx.fail(_gone(typed))
             ctx.fail(_no_such("command", args[0], [*self.commands, "--help"]))
         return super().resolve_command(ctx, args)
-
-
-def _gone(name: str) -> str:
-    new = OLD_COMMANDS[name]
-    return f"{name!r} is now {new!r}." if new else f"{name!r} no longer exists."
 
 
 def _no_such(what: str, name: str, known: list[str]) -> str:

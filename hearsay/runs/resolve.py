@@ -17,7 +17,6 @@ from msgspec import UNSET
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import load, names_code
 from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
-from hearsay.base.old_names import OLD_COMMANDS
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Model
 from hearsay.checker.metrics import MSGS_PER_OP
@@ -57,8 +56,6 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     given: dict[str, Any] = {}
     for name, value in typed.items():
         if name not in known:
-            if new := new_name_of(name):
-                raise BadInput(f"option {name!r} is now {new!r}")
             there = sorted(one.identifier for one in OPTIONS.values())
             raise BadInput(f"option {not_one_of(name, there)}")
         is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
@@ -84,12 +81,6 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     if preset:
         given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
-
-
-def new_name_of(old: str) -> str:
-    """Return the name in Python and TOML of a run's option that was renamed, or ""."""
-    option = OPTIONS.get(OLD_COMMANDS.get(f"--{old}", "").removeprefix("--"))
-    return "" if option is None else option.identifier
 
 
 def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:

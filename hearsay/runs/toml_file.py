@@ -10,10 +10,8 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
-from hearsay.base.old_names import OLD_FIELDS
 from hearsay.histories.errors import Field, misfit_of
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
-from hearsay.runs.resolve import new_name_of
 
 Value = TypeVar("Value")
 
@@ -48,9 +46,7 @@ class TomlFile:
             raise BadInput(f"{self.path}:{error.line}: not TOML: {error.problem}") from error
         except msgspec.ValidationError as error:
             field, problem = misfit_of(error, kind)
-            name = str(field[-1]) if field else ""
-            new = OLD_FIELDS.get(name) or new_name_of(name)
-            raise self.wrong(field, f"is now {new!r}" if new else problem) from error
+            raise self.wrong(field, problem) from error
 
     def wrong(self, field: Field, problem: str) -> BadInput:
         """Return the error to raise for ``problem``; it names the file, the line and the field."""

@@ -8,7 +8,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.base.old_names import OLD_FAULTS
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, kind_of
@@ -174,7 +173,6 @@ def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
 @pytest.mark.parametrize(
     ("name", "said"),
     [
-        ("outage", "'outage' is now written kill:all"),
         ("kill:lop", "did you mean kill:loop. If not, choose one of kill:once, kill:terminate"),
         ("partition:ring", "partition:ring: needs at least 4 nodes; this run has 3"),
         ("gossip-cut", "is not one of partition"),
@@ -183,11 +181,6 @@ def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
 def test_a_wrong_variant_is_refused_with_advice(name: str, said: str) -> None:
     with pytest.raises(ImpossiblePlan, match=said):
         plan(random.Random(0), [name], THREE, HALF_MINUTE)
-
-
-def test_old_names_are_gone_and_their_new_ones_exist() -> None:
-    assert OLD_FAULTS.keys().isdisjoint(FAULT_KINDS)
-    assert {new for old, new in OLD_FAULTS.items() if old != "impair"} <= FAULT_KINDS.keys()
 
 
 def test_no_stock_fault_names_an_rpc() -> None:

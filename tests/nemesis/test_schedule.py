@@ -133,7 +133,6 @@ def test_a_broken_law_names_step_and_field(steps: tuple[Timed, ...], problem: st
         ('"at_ns": 20', '"at_ns": 19', "step 2: at_ns: 19 is before 20"),
         ('"at_ns": 10,', "", "step 1: at_ns: is missing"),
         ('"partition:isolate"', '"explode"', "step 0: fault.kind: Invalid value 'explode'"),
-        ('"partition:isolate"', '"isolate"', "step 0: fault.kind: 'isolate' is now written partit"),
         ('"leader"', '"boss"', "step 0: fault.target.role: Invalid value 'boss'"),
         ('"latency_ns": 5', '"latency_ns": 0', "step 1: fault: latency_ns: 0 is not positive"),
         ('"jitter_ns": 0', '"jitter_ns": 6', "step 1: fault: jitter_ns: 6 is not in 0..5"),

@@ -85,7 +85,6 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
     ("old", "new", "problem"),
     [
         ('"partition:isolate"', '"explode"', "7: kind: 'explode' is not one of partition, slow, "),
-        ('"partition:isolate"', '"isolate"', "7: kind: 'isolate' is now written partition:isolate"),
         ('"partition:isolate"', '"partition"', "7: kind: partition has several variants; choose"),
         ('"kill"', '"kill:loop"', "13: kind: kill:loop is a series; repeat kill with every"),
         ('kind = "kill"\n', "", "10: kind: is missing"),

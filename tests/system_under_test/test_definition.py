@@ -65,21 +65,16 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
         ({"command": method, "files": ("*.log",)}, "write Files(durable=('*.log',))"),
         ({"command": method, "logs": "panic:"}, "Store.logs is 'panic:', not a hearsay.Logs"),
-        ({"command": method, "default_nodes": 1}, "write defaults = Defaults(nodes=...)"),
-        ({"command": method, "default_node": 1}, "write defaults = Defaults(nodes=...)"),
+        ({"command": method, "refusals": ()}, "write clients = Clients(refusals=...)"),
+        ({"command": method, "tolerate_damage": True}, "Files(tolerates_damage=...)"),
         ({"command": method, "default": Defaults(nodes=1)}, "did you mean defaults?"),
         ({"command": method, "is_ready": method}, "did you mean ready?"),
         ({"command": method, "leaders": method}, "did you mean leader?"),
         ({"command": method, "tear_down": method}, "did you mean teardown?"),
         (
-            {"command": method, "__init__": lambda self: setattr(self, "log_alarms", ("x",))},
-            "write logs = Logs(alarms=...)",
+            {"command": method, "__init__": lambda self: setattr(self, "restarts_after", ("x",))},
+            "write logs = Logs(restarts_after=...)",
         ),
-        (
-            {"command": method, "campaign": Campaign(tolerates="outage".__ne__)},
-            "'outage' is now written kill:all",
-        ),
-        ({"command": method, "failpoints": ("crash",)}, "write a method with @fault"),
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
 )
@@ -151,18 +146,18 @@ def test_variants_follow_their_kind_unless_they_are_singled_out(
 
 class WithHelpers(Base):
     log: bool = False
-    flags: str = ""
+    durable: bool = False
     port: int = 0
 
     def command(self, node: Node) -> list[str]:
-        return [self.summary(node), str(self.port)]
+        return [self.events(node), str(self.port)]
 
-    def summary(self, node: Node) -> str:
+    def events(self, node: Node) -> str:
         return node.name
 
 
 def test_options_and_helpers_may_resemble_members() -> None:
-    prepared(WithHelpers(), settings={"log": "yes"})
+    prepared(WithHelpers(), settings={"log": "yes", "durable": "yes"})
 
 
 def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:

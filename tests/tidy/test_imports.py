@@ -80,7 +80,7 @@ PURE = (
     *(HISTORIES, CHECKER, WORKLOADS, NEMESIS, RAFT),
     *("hearsay.driver.driver", "hearsay.driver.effects", "hearsay.driver.fault_times"),
     *(f"{BASE}.{name}" for name in ("seeds", "names", "errors", "spelling")),
-    *(f"{BASE}.{name}" for name in ("durations", "globs", "old_names")),
+    *(f"{BASE}.{name}" for name in ("durations", "globs")),
 )
 IMPURE = (
     *(f"{HISTORIES}.journal", f"{HISTORIES}.formats", f"{HISTORIES}.cluster.messages", RUNTIME),

@@ -122,7 +122,7 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
         ('reason = "x"', r":1: known\[1\].*signature"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
-        (ENTRY + 'faults = ["lose-power"]', r":4: known\[1\].faults: .*is now written power"),
+        (ENTRY + 'faults = ["powre"]', r":4: known\[1\].faults: .*did you mean power"),
         (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
     ],
 )

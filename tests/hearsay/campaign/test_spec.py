@@ -183,7 +183,6 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
             '[[matrix]]\nworld = "live"\nseeds = "1"\nsystem = "nowhere.py"',
             "4: matrix[1].system: nowhere.py: FileNotFoundError",
         ),
-        (MATRIX + 'condition = "safe"', "4: matrix[1].condition: is now 'consistency_model'"),
         (MATRIX + "timeout = 2", "4: matrix[1].timeout: 2 needs a unit"),
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
@@ -234,16 +233,3 @@ def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
         "refused-percent": 10,  # The cluster's default.
     }
     assert text != read_spec(file)[1], "a campaign with other options is not resumed"
-
-
-@pytest.mark.parametrize(
-    ("text", "new"),
-    [
-        ("unharmed_percent = 1\n[[matrix]]", "no_effect_percent"),
-        ("[[matrix]]\ndraw = true", "randomize"),
-    ],
-)
-def test_a_renamed_field_is_refused_with_its_new_name(tmp_path: Path, text: str, new: str) -> None:
-    (file := tmp_path / "old.toml").write_text(f'{text}\nworld = "live"\nseeds = "1"\n')
-    with pytest.raises(BadInput, match=f"is now '{new}'"):
-        read_spec(file)

@@ -96,20 +96,12 @@ def test_there_are_seventeen_commands() -> None:
 @pytest.mark.parametrize(
     ("typed", "said"),
     [
-        ("show latest", "'hearsay show' is now 'hearsay explain'."),
-        ("history --key k1", "'hearsay history' is now 'hearsay log --only operations'."),
-        ("faults", "'hearsay faults' is now 'hearsay list faults'."),
-        ("zoo", "'hearsay zoo' is now 'nox -s zoo'."),
-        ("cluster add n3", "'hearsay cluster add' no longer exists."),
-        ("cluster up --tls", "'--tls' no longer exists."),
-        ("campaign --seconds=5m", "'--seconds' is now '--budget'."),
         ("run --seconds 5", "No such option '--seconds'"),
-        ("check --condition regular", "'--condition' is now '--consistency-model'."),
         ("run --system etcd --set keys-active=3", "(--option sets those of the workload)"),
         ("run --system etcd --option fsync=off", "(--set sets those of the system)"),
     ],
 )
-def test_old_or_swapped_name_gets_the_right_one(typed: str, said: str) -> None:
+def test_a_misplaced_option_is_refused(typed: str, said: str) -> None:
     done = hearsay_here(*typed.split())
     assert (done.returncode, said in done.stderr) == (2, True), done.stderr
 

@@ -180,11 +180,11 @@ def test_a_kind_of_fault_says_what_it_stands_for() -> None:
 @pytest.mark.parametrize(
     "command", ["list faults", "run --faults", "simulate --seeds 1 --faults", "runs --fault"]
 )
-def test_an_old_name_of_a_fault_gets_the_new_one(tmp_path: Path, command: str) -> None:
+def test_a_misspelt_fault_gets_the_right_name(tmp_path: Path, command: str) -> None:
     store = () if command == "list faults" else ("--store", tmp_path)
-    done = hearsay_here(*command.split(), "crash-loop", *store)
+    done = hearsay_here(*command.split(), "kill:lop", *store)
     assert done.returncode == 2, done
-    assert "'crash-loop' is now written kill:loop" in done.stderr
+    assert "did you mean kill:loop" in done.stderr
 
 
 def test_no_runs_at_all_is_an_empty_list(tmp_path: Path) -> None:
