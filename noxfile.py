@@ -135,7 +135,7 @@ def _campaign(session: nox.Session) -> None:
 def tests(session: nox.Session) -> None:
     """Run the tests that every change must pass; arguments go to pytest."""
     # While pip keeps one core busy, the other compiles the kernels that the tests use most.
-    with subprocess.Popen([*COMPILE, "cas-register", "edn"]):  # noqa: S603  A fixed command.
+    with subprocess.Popen([*COMPILE, "cas-register"]):  # noqa: S603  A fixed command.
         _pip_install(session, "test")
         _apt_install(session, *TEST_PACKAGES)
         session.run(*PYTEST, *WAITING, *session.posargs)

@@ -111,7 +111,7 @@ def verdict(folder: Path, scale: float) -> Iterator[Metric]:
 
 
 def isolation(folder: Path, scale: float) -> Iterator[Metric]:
-    compile_for("edn", "wr")
+    compile_for("wr")
     txns = round(SKEWED_TXNS * scale)
     for keys, skew in (("skewed", 1.0), ("uniform", 0.0)):
         file = write_edn(folder, skewed(txns, skew, reads=0.5))

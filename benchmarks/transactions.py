@@ -332,7 +332,7 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     # Warm up, so that no measurement includes loading the compiled kernels.
-    compile_kernels(("edn", "append", "wr"))
+    compile_kernels(("append", "wr"))
     judge(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:
         judge(blind(10_000, 1_000), "wr", [model], Budget())

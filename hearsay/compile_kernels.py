@@ -46,24 +46,21 @@ CONCURRENT: Final = 16
 It is large enough to make the search grow its tables, so that the code for that is compiled too.
 """
 
-SAMPLES: Final = (*MODELS, *WORKLOADS, "edn")
-"""The names of the samples: models, kinds of transactions, and the reader of large files."""
+SAMPLES: Final = (*MODELS, *WORKLOADS)
+"""The names of the samples: models, and kinds of transactions."""
 
 
 def compile_kernels(samples: Iterable[str] = SAMPLES) -> None:
     """Check the named samples with all algorithms that fit, which compiles their kernels."""
     use_kernel_cache()
     from hearsay.base import compiler  # noqa: PLC0415  It imports numba, which reads the cache's place.
-    from hearsay.histories.formats.syntax.edn_kernel import in_json  # noqa: PLC0415
 
     compiler.LINES_MAX = 0
     for name in samples:
         if name in MODELS:
             _check_objects(name)
-        elif name in WORKLOADS:
-            _check_transactions(name)
         else:
-            in_json("{:type :ok}")
+            _check_transactions(name)
         if path := receipt(name):
             path.touch()
 

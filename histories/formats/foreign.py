@@ -12,7 +12,6 @@ from typing import Final
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import dbcop, isolation, porcupine
 from hearsay.histories.formats.codec import Codec, HistoryEntry, Unreadable
-from hearsay.histories.formats.codecs.transactions import LISTS, UsualOnLists
 from hearsay.histories.formats.exported import events_in
 from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.logs import LogFile
@@ -54,7 +53,7 @@ def read_foreign(
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
     with _placed(sources, format_):
-        parsed = _parse(sources, format_, codec, renamed, progress)
+        parsed = _parse(sources, format_, renamed, progress)
         made = assemble(
             parsed.entries,
             codec,
@@ -98,11 +97,7 @@ def _placed(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
 
 
 def _parse(
-    sources: Sequence[TextFile],
-    format_: str,
-    codec: Codec,
-    renamed: Mapping[str, str],
-    progress: Progress,
+    sources: Sequence[TextFile], format_: str, renamed: Mapping[str, str], progress: Progress
 ) -> _Parsed:
     """Parse the files of a history.  A malformed record raises ``Strange``."""
     source, parsed = sources[0], _Parsed()
@@ -125,8 +120,7 @@ def _parse(
         case "isolation-text":
             parsed.entries = isolation.entries_of(source.lines(progress))
         case _:
-            usual = UsualOnLists if codec == LISTS and not renamed else None
-            file = _log(source, format_) if format_ in _LOGS else Documents(source, usual)
+            file = _log(source, format_) if format_ in _LOGS else Documents(source)
             jepsen = Jepsen(renamed)
             parsed.entries = number_clients(list(jepsen.entries(file.maps(progress))))
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)

@@ -56,17 +56,13 @@ class Jepsen:
         """Yield the entries of clients; collect those of the nemesis in ``self.nemesis``.
 
         Args:
-            maps: Consecutive records of the file, each with its index.  A record is a dict, or
-                already a ``HistoryEntry`` if the fast path decoded it (see ``UsualOnLists``).
+            maps: Consecutive records of the file, each with its index.
 
         Raises:
             Strange: A map is not what Jepsen writes.
         """
         renamed = self.renamed
         for number, entry in maps:
-            if isinstance(entry, HistoryEntry):
-                yield entry if entry.number == number else replace(entry, number=number)
-                continue
             if not isinstance(entry, dict):
                 raise Strange(
                     f"{in_words(entry)[:60] or 'nil'!r} is not an entry of a history", number

@@ -9,12 +9,9 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import IO, Final, NamedTuple, TypeAlias, cast
-
-from msgspec import Struct
 
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 from hearsay.histories.formats.codec import Data
@@ -33,8 +30,6 @@ VALUE_MAX: Final = 2**24
 """The most characters that a line or an entry may have, so that no file can fill the memory."""
 
 _GZIP: Final = b"\x1f\x8b"
-_PACKED_TIMES: Final = 8
-"""The typical compression ratio of a history, used to estimate its unpacked size."""
 
 _UNPACKED_FREE: Final = 2**28
 _UNPACKED_TIMES: Final = 200
@@ -108,10 +103,6 @@ class TextFile:
             return self.path.stat().st_size
         except OSError as error:
             raise self._unreadable(error) from error
-
-    def unpacked_size(self) -> int:
-        """Estimate the size of the text in bytes.  Raises UnreadableHistory."""
-        return self.size() * (_PACKED_TIMES if self.is_packed() else 1)
 
     def is_packed(self) -> bool:
         """Return whether the file is compressed.  Raises UnreadableHistory."""
@@ -217,8 +208,6 @@ class TextFile:
 # --------------------------------------------------------------------------------------
 # Read the values of an EDN or JSON file, whether or not one vector encloses them.
 
-LONG: Final = 2**22
-"""The file size in bytes from which it pays to load the compiled EDN parser, ``edn_kernel``."""
 
 _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
@@ -238,13 +227,9 @@ class Chunk(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Documents:
-    """An EDN or JSON file of history entries, which may be enclosed in one pair of brackets.
-
-    ``usual`` is a struct type that most entries fit, for faster decoding: see ``edn.values``.
-    """
+    """An EDN or JSON file of history entries, which may be enclosed in one pair of brackets."""
 
     source: TextFile
-    usual: type[Struct] | None = None
 
     def chunks(self, progress: Progress = lambda _: None) -> Iterator[Chunk]:
         """Yield all values of the file, about a megabyte at a time.
@@ -254,14 +239,12 @@ class Documents:
             UnreadableHistory: The file cannot be opened or read.
         """
         text, place, enough, closing = "", BEGINNING, 0, ""
-        is_long = self.source.unpacked_size() >= LONG
-        read = partial(values, is_long=is_long, usual=self.usual)
         for piece in chain(self.source.pieces(progress), (None,)):
             text += piece or ""
             if piece is not None and len(text) < enough:
                 continue
             try:
-                chunk, end, closing = _next(text, place, closing, read, is_last=piece is None)
+                chunk, end, closing = _next(text, place, closing, is_last=piece is None)
             except Fault as fault:
                 raise self.source.error_at(fault.problem, place.after(text, fault.at)) from fault
             if end:
@@ -298,9 +281,7 @@ class Documents:
         raise AssertionError("no deeply nested value was found when the file was read again")
 
 
-def _next(
-    text: str, place: Place, closing: str, read: Callable[[str], list[Data]], *, is_last: bool
-) -> tuple[Chunk, int, str]:
+def _next(text: str, place: Place, closing: str, *, is_last: bool) -> tuple[Chunk, int, str]:
     """Parse ``text``, the next piece of a file, up to the end of its last complete value.
 
     Return the parsed chunk, the number of characters consumed, and ``closing`` for the next call.
@@ -319,7 +300,7 @@ def _next(
         whole = content[:-1]
         closing = "" if is_last else closing
     likely_end = len(whole) if is_last else _likely_end(whole)
-    found, end = _whole_values(whole, likely_end, read)
+    found, end = _whole_values(whole, likely_end)
     if is_last:
         if whole[end:].strip(_BLANK) or closing:
             raise unfinished_error(whole)
@@ -327,14 +308,14 @@ def _next(
     return Chunk(place, whole[:end], found), end, closing
 
 
-def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tuple[list[Data], int]:
+def _whole_values(text: str, end: int) -> tuple[list[Data], int]:
     """Parse the complete values that begin ``text``; return them and the offset just past them.
 
-    ``end`` is a guess at that offset, so ``read(text[:end])`` is tried first. If that fails, as
+    ``end`` is a guess at that offset, so ``values(text[:end])`` is tried first. If that fails, as
     when the guess cuts a value in two, a slower scan finds the true offset.
     """
     try:
-        return read(text[:end]), end
+        return values(text[:end]), end
     except (ValueError, RecursionError):
         pass
     end = max((span.end for span in spans(text)), default=0)

@@ -16,7 +16,6 @@ from hearsay.histories.formats.codec import Data
 from hearsay.histories.formats.codecs.base import in_edn
 from hearsay.histories.formats.source import Documents, Place, TextFile
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
-from hearsay.histories.formats.syntax.edn_kernel import in_json
 
 SCALARS = (
     st.none()
@@ -58,29 +57,6 @@ def test_the_exact_reader_finds_each_value_where_the_fast_one_does(
     text = "".join(in_edn(item) + chance.choice(blanks) for item in data)
     found = [values(text[span.begin : span.end]) for span in spans(text)]
     assert same([item for (item,) in found], values(text))
-
-
-ENTRY = st.dictionaries(st.sampled_from(("type", "f", "value", "#", "")) | st.text(), DATA)
-
-
-@given(st.lists(ENTRY | DATA))
-def test_the_kernel_reads_what_python_reads(data: list[Data]) -> None:
-    # If the kernel does not understand something, it leaves that to Python.
-    for text in (" ".join(map(in_edn, data)), json.dumps(data)[1:-1], json.dumps(data, indent=1)):
-        assert same(values(text, is_long=True), values(text))
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        '{:type :ok, :value [[:r 5 nil] [:append "x y" -7]], :time 12, :error [:a "b\\n"]}',
-        '{"type": "ok", "value": {"a": {"b": []}}, "time":1.25}\n{"f":null}',
-        "{:value #{3 4}} {:value {1 2}} {:value (true false)}",
-    ],
-)
-def test_the_kernel_knows_what_histories_are_made_of(text: str) -> None:
-    assert in_json(text) is not None
-    assert same(values(text, is_long=True), values(text))
 
 
 def sorted_maps(value: Data) -> Data:
@@ -134,9 +110,8 @@ def test_values(text: str, expected: list[Data]) -> None:
     ],
 )
 def test_the_first_character_that_is_wrong_is_found(text: str, at: int, problem: str) -> None:
-    for is_long in (False, True):
-        with pytest.raises((ValueError, RecursionError)):
-            values(text, is_long=is_long)
+    with pytest.raises((ValueError, RecursionError)):
+        values(text)
     with pytest.raises(Fault) as caught:
         list(spans(text))
     assert caught.value.at == at

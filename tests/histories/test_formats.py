@@ -22,7 +22,6 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Invoked
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 from hearsay.histories.formats import read, source
-from hearsay.histories.formats import source as documents
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
@@ -445,10 +444,7 @@ def test_in_a_line_that_is_too_long_nobody_looks_for_a_column(
         read_history(path, Registers())
 
 
-def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(documents, "LONG", 0)  # Only long files are read the quick way.
+def test_transactions_on_lists_are_read_alike_by_both_codecs(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(
         "{:process 0, :type :invoke, :f :txn, :index 0, :value [[:append 3 1] [:r 3 nil]]}\n"
@@ -463,12 +459,11 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
         '{:process 0, :type :invoke, :f :txn, :value [[:r 3 nil] [:r "3" nil]]}\n'
         '{:process 0, :type :ok, :f :txn, :value [[:r 3 ["a" 2]] [:r "3" nil]]}\n'
     )
-    # The form ANY_STORE accepts the same transactions, but always reads them the general way.
-    quick, general = (read_history(path, codec).history for codec in (LISTS, ANY_STORE))
-    assert [op.call for op in quick.ops] == [op.call for op in general.ops]
-    assert quick.faults == general.faults
-    assert len(quick.faults) == 1
-    assert [op.outcome for op in quick.ops] == [
+    lists, general = (read_history(path, codec).history for codec in (LISTS, ANY_STORE))
+    assert [op.call for op in lists.ops] == [op.call for op in general.ops]
+    assert lists.faults == general.faults
+    assert len(lists.faults) == 1
+    assert [op.outcome for op in lists.ops] == [
         Ok((1,)),
         Indeterminate("timeout 5"),
         Failed("aborted"),
@@ -477,10 +472,7 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
     ]
 
 
-def test_the_quick_way_finds_the_place_of_an_error(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(documents, "LONG", 0)
+def test_an_error_in_a_transaction_has_its_position(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(
         "{:index 7, :process 0, :type :invoke, :f :txn, :value [[:append 3 1]]}\n"

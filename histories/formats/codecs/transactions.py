@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Annotated, Final, Literal, Self, TypeAlias
-
-import msgspec
-from msgspec import Meta, Struct
+from typing import Final, Self
 
 from hearsay.histories.call import (
     Append,
@@ -21,7 +18,6 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.formats.codec import (
-    PROCESS_MAX,
     Data,
     Exchange,
     HistoryEntry,
@@ -83,14 +79,7 @@ class Transactions:
         del entries, nil_is_absent  # In this codec, nil always means that the key is absent.
         return replace(self, keys=KeyNames())
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        if type(asked) is type(answered) is UsualOnLists and answered.type == "ok":
-            usual = _usual(asked.value, answered.value, self.keys)
-            if usual is not None:
-                return (usual,)
-        return self._read(asked, answered)
-
-    def _read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         store, given = _split(asked)
         if answered is None or answered.type != "ok":
             steps, outcome = self._steps(given, asked), outcome_without_answer(answered)
@@ -199,78 +188,12 @@ def _effective(meant: list[list[Data]], done: list[list[Data]]) -> list[list[Dat
 def _split(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
-        case [_Append() | _Read(), *_]:
-            return entry.key, msgspec.json.decode(msgspec.json.encode(entry.value))
         case [store, [] | [list(), *_] as steps]:
             return store, steps
         case [int() | str() as store, None | bool() as answer]:
             return store, answer
         case value:
             return entry.key, value
-
-
-class _Append(
-    Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True, tag="append"
-):
-    """A step as Jepsen writes it, ``["append", key, element]``."""
-
-    key: int | str
-    element: int | str
-
-
-class _Read(Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True, tag="r"):
-    """A read within a transaction, in Jepsen's notation: ``["r", key, seen]``."""
-
-    key: int | str
-    seen: tuple[int | str, ...] | None = None
-
-
-_Steps: TypeAlias = list[_Append | _Read]
-
-
-class UsualOnLists(
-    HistoryEntry,
-    frozen=True,
-    kw_only=True,
-    gc=False,
-    forbid_unknown_fields=True,
-    rename={"number": "index", "final": "final?"},
-):
-    """The usual shape of an entry in a list-append history, declared for fast decoding.
-
-    It is decoded from JSON in one go, twice as fast as into generic maps and lists.  ``number`` is
-    Jepsen's own index, which nearly always is the position in the file.
-    """
-
-    number: int = -1
-    process: Annotated[int, Meta(ge=0, le=PROCESS_MAX)]
-    type: Literal["invoke", "ok", "fail", "info"]
-    time: int | None = None
-    value: _Steps | None = None  # type: ignore[assignment]  # Structs instead of plain data.
-    key: None = None
-
-
-def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exchange | None:
-    """Convert the steps of an invocation and its "ok" completion to a transaction (fast path).
-
-    Return ``None`` if either list is missing, or if they differ in more than the values that were
-    read. ``Transactions.read`` handles those cases.
-    """
-    if asked is None or answered is None or len(asked) != len(answered):
-        return None
-    micro: list[Micro] = []
-    seen: list[Value] = []
-    for step, output in zip(asked, answered, strict=True):
-        if type(step) is _Append and step == output:
-            micro.append(Append(keys.of(step.key), step.element))
-        elif type(step) is _Read and type(output) is _Read and step.key == output.key:
-            if step.seen and step != output:
-                return None
-            micro.append(Read(keys.of(step.key)))
-            seen.append(output.seen or ())
-        else:
-            return None
-    return Exchange(Txn(STORE, tuple(micro)), Ok(*seen))
 
 
 LISTS: Final = Transactions(("append",))

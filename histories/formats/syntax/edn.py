@@ -24,7 +24,6 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 import msgspec
-from msgspec import Struct
 
 from hearsay.histories.formats.codec import Data, Members
 from hearsay.histories.formats.codecs.base import in_edn
@@ -76,63 +75,19 @@ class Fault(Exception):
 # --- fast --------------------------------------------------------------------------
 
 
-def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = None) -> list[Any]:
+def values(text: str) -> list[Any]:
     """Return the values that a text holds, one after another.
-
-    Args:
-        text: Complete EDN or JSON values.
-        is_long: True if the text is part of a large file, so that it pays to load ``edn_kernel``.
-        usual: The struct type into which the values of a large file are decoded, if they fit.
 
     Raises:
         ValueError: The text is malformed or ends within a value; ``spans`` can locate the error.
         RecursionError: A value is nested too deeply.
     """
-    if is_long:
-        from hearsay.histories.formats.syntax.edn_kernel import in_json
-
-        if (compiled := in_json(text)) is not None:
-            if usual is not None:
-                return _structs(compiled, usual)
-            entries: list[Any] = msgspec.json.decode(compiled)
-            if b'{"":[' not in compiled and b'{"#":[' not in compiled:
-                return entries
-            return [_entry(value) if type(value) is dict else _plain(value) for value in entries]
     translated = _in_json(text)
     found: list[Any] = msgspec.json.decode(translated)
     is_flat = translated.count(b'":[') == len(found) and b'{"#"' not in translated
     if is_flat and set(map(type, found)) == {dict}:
         return [_map(value[""]) for value in found]
     return [_plain(value) for value in found]
-
-
-def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
-    """Decode a JSON array into structs of type ``usual``; items that do not fit stay plain data."""
-    try:
-        return msgspec.json.decode(compiled, type=list[usual])  # type: ignore[valid-type]
-    except msgspec.ValidationError:
-        pass  # Some items do not fit ``usual``, so decode them one by one.
-    decoder = msgspec.json.Decoder(usual)
-    found: list[Any] = []
-    for entry in msgspec.json.decode(compiled, type=list[msgspec.Raw]):
-        try:
-            found.append(decoder.decode(entry))
-        except msgspec.ValidationError:
-            value = msgspec.json.decode(entry)
-            found.append(_entry(value) if type(value) is dict else _plain(value))
-    return found
-
-
-def _entry(value: dict[str, Any]) -> Data:
-    """Convert one top-level JSON object from the output of ``edn_kernel`` into plain data.
-
-    That JSON encodes an inner EDN map as ``{"": [...]}`` and a set as ``{"#": [...]}``.
-    """
-    if "#" in value:
-        return _plain(value)
-    return {
-        name: _plain(item) if type(item) in _COLLECTIONS else item for name, item in value.items()
-    }
 
 
 def _in_json(text: str) -> bytes:
