@@ -22,14 +22,14 @@ from rich.table import Table
 from hearsay.base.names import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.driver.effects import Dispatch, Effect, WriteEvent
-from hearsay.driver.planning import driver_of
 from hearsay.histories.call import Call, Ok, Outcome, answers_with
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.planning.driver_setup import driver_of
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import workload_of
+from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 
 OPS: Final = 100_000

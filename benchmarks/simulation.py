@@ -18,9 +18,9 @@ from hearsay.base.garbage_collection import collect_seldom
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
-from hearsay.driver.planning import plan_faults
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 

@@ -29,14 +29,14 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadOption
 from hearsay.base.loading import naming
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.driver.planning import fault_kinds, node_names
-from hearsay.driver.system_file import load_catalogue
 from hearsay.library.run import live_options_of, simulated_options_of
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.planning.faults import fault_kinds, node_names
+from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.system import System

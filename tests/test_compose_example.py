@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from hearsay import Node
-from hearsay.driver.system_file import load_system
+from hearsay.planning.system_file import load_system
 from tests.processes import ROOT
 
 EXAMPLE = ROOT / "examples" / "compose"

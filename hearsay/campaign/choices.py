@@ -31,17 +31,19 @@ from hearsay.campaign.sampling import (
 )
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics import AVAILABILITY
-from hearsay.driver.planning import node_names, plan_faults
-from hearsay.driver.system_file import prepare, with_defaults
 from hearsay.judging.asked import Unpromised
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.disk import TearLog, is_damage
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in, why_unknown, with_variants
 from hearsay.nemesis.supported import catalogue_of
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.faults import node_names, plan_faults
+from hearsay.planning.resolve import prepare
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import read_options, settings_in, stock_name, workload_of, workloads_of
+from hearsay.runs.parsing import read_options, settings_in
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.workload_file import stock_name, workload_of, workloads_of
 from hearsay.system_under_test.definition import variants_of, with_settings
 from hearsay.system_under_test.steps import STEP_WORKLOADS
 from hearsay.system_under_test.system import System, knows_leader, overrides

@@ -32,9 +32,9 @@ from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.outages import Impact
-from hearsay.driver.system_file import load_system
+from hearsay.planning.system_file import load_system
 from hearsay.report.wording import shorten
-from hearsay.runs.resolve import settings_in
+from hearsay.runs.parsing import settings_in
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 

@@ -21,9 +21,9 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import MS
-from hearsay.driver.planning import FAULT_MARGIN_S, read_fault_time
 from hearsay.nemesis.kinds import FAULT_KINDS, is_usual, variants_of, without_variant
 from hearsay.nemesis.plan import Pace
+from hearsay.planning.faults import FAULT_MARGIN_S, read_fault_time
 
 Value: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""

@@ -9,8 +9,9 @@ from typing import Any, Final
 from msgspec import Struct
 
 from hearsay.campaign.sampling import SETTING
-from hearsay.driver.planning import live_options
-from hearsay.driver.system_file import command_for, load_system
+from hearsay.planning.defaults import command_for
+from hearsay.planning.resolve import live_options
+from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings

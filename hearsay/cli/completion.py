@@ -89,7 +89,7 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "bug": complete_bug,
     "system": complete_system,
     "network": one_of("system_under_test.definition:NETWORKS"),
-    "reads": one_of("runs.resolve:READS"),
+    "reads": one_of("runs.parsing:READS"),
     "consistency-model": one_of("judging.check_spec:CONSISTENCY_MODELS"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

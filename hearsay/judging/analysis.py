@@ -40,8 +40,8 @@ from hearsay.judging.shortfalls import shortfalls
 from hearsay.judging.traces import UNDECIDED, judge_invariants, traces_of_run
 from hearsay.runs.project import in_project
 from hearsay.runs.record import RunRecord
-from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory
+from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.limits import limits_of
 
 

@@ -23,7 +23,7 @@ from hearsay.judging.check_spec import (
     unless_default,
 )
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import workload_of
+from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.catalogue import all_checkers
 
 _SERIAL: Final[Mapping[str, str]] = {

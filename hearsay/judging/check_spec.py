@@ -325,7 +325,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
-        from hearsay.runs.resolve import load_workload  # noqa: PLC0415  Slower still.
+        from hearsay.runs.workload_file import load_workload  # noqa: PLC0415  Slower still.
 
         chosen = load_workload(name)
         peer = PeerTest(chosen.name)

@@ -23,9 +23,9 @@ from hearsay.report.text import reason_lines
 from hearsay.report.writing import Stored, store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import in_project
-from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
 
 if TYPE_CHECKING:

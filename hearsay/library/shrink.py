@@ -21,8 +21,6 @@ from hearsay.base.errors import EnvironmentFailure, ExitCode, HearsayError
 from hearsay.base.files import replace_file, writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.driver.planning import fitting_schedule, node_names
-from hearsay.driver.system_file import prepare
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal import read_journal
 from hearsay.histories.quantities import format_count
@@ -34,6 +32,8 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_fits
 from hearsay.nemesis.supported import catalogue_of
+from hearsay.planning.faults import fitting_schedule, node_names
+from hearsay.planning.resolve import prepare
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import repository
 from hearsay.runs.store import RunDirectory, RunStore

@@ -24,7 +24,6 @@ from hearsay.base.loading import load, names_code
 from hearsay.base.names import MS, Nanos
 from hearsay.base.seeds import derive
 from hearsay.base.wall_clock import RunClock
-from hearsay.driver.system_file import prepare
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER
@@ -38,6 +37,7 @@ from hearsay.machine.machine import Inheritance, MachineJob, await_start, call_i
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
+from hearsay.planning.resolve import prepare
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import move_of
 from hearsay.runs.store import RunDirectory

@@ -29,8 +29,6 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.shortcuts import watching
 from hearsay.checker.verdict import Anomaly, ForeignCall
 from hearsay.driver.driver import Phase
-from hearsay.driver.planning import as_used, driver_of, left_out
-from hearsay.driver.system_file import on_network
 from hearsay.histories.cluster.event import (
     Completed,
     Down,
@@ -51,9 +49,12 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
+from hearsay.planning.driver_setup import as_used, driver_of, opening_of
+from hearsay.planning.faults import left_out
+from hearsay.planning.system_file import on_network
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import clients_of, opening_of, workload_of
 from hearsay.runs.store import RunDirectory, seal
+from hearsay.runs.workload_file import clients_of, workload_of
 from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.hosts.isolation import Tell, isolated
 from hearsay.system_under_test.processes import linux

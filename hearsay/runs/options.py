@@ -114,7 +114,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         ),
     ] = "register"
     workload_place: str | None = None
-    """Where the user's code defines the workload (see ``resolve``); ``None`` for stock."""
+    """Where the user's code defines the workload (see ``workload_file``); ``None`` for stock."""
     workload_alias: str | None = None
     """Another tool's name by which the user asked for the workload, such as "g-counter"."""
     system: Annotated[

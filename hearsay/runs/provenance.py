@@ -14,7 +14,7 @@ from hearsay.base.wall_clock import utc_now
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import repository
 from hearsay.runs.record import RunRecord, Script
-from hearsay.runs.resolve import absolute
+from hearsay.runs.workload_file import absolute
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
 _ROOT: Final = Path(__file__).parents[2]

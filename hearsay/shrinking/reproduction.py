@@ -14,11 +14,11 @@ from typing import Any, Final
 from msgspec.structs import asdict, replace
 
 from hearsay.base.loading import names_code
-from hearsay.driver.system_file import command_for, own_defaults
 from hearsay.histories.quantities import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
+from hearsay.planning.defaults import command_for, own_defaults
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import file_named
 from hearsay.shrinking.candidate import Candidate

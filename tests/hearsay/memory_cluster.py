@@ -23,7 +23,6 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.seeds import derive
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Verdict
-from hearsay.driver.planning import driver_of, plan_faults
 from hearsay.histories.call import (
     Call,
     Failed,
@@ -42,8 +41,10 @@ from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CONDITIONS
 from hearsay.lab.cluster.requests import outcome_of, request_of
+from hearsay.planning.driver_setup import driver_of, opening_of
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import opening_of, workload_of
+from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,

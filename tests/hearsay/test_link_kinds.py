@@ -8,12 +8,12 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
-from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.nemesis.faults.network import FlappingPrimary, Imposed
 from hearsay.nemesis.kinds import faults_of, is_usual
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 

@@ -10,12 +10,12 @@ from hypothesis import Phase, assume, event, find, given, settings
 from hypothesis import strategies as st
 
 import hearsay
-from hearsay.driver.system_file import load_system
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, check_fits
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.nemesis.target import Leader
+from hearsay.planning.system_file import load_system
 from hearsay.strategies import schedules
 from tests.fake_system import node_names
 from tests.processes import ROOT

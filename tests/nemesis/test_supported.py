@@ -11,8 +11,6 @@ import pytest
 from hearsay import Files, Node, System, fault
 from hearsay.base.errors import BadInput
 from hearsay.base.names import SECOND, Nanos
-from hearsay.driver.planning import left_out
-from hearsay.driver.system_file import load_system
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.nemesis import schedule, supported, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
@@ -26,6 +24,8 @@ from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.supported import Means, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role
+from hearsay.planning.faults import left_out
+from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
 from tests.fake_system import node_names

@@ -10,10 +10,11 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
-from hearsay.driver.planning import left_out, live_options, plan_faults
-from hearsay.driver.system_file import command_for, with_defaults
+from hearsay.planning.defaults import command_for, with_defaults
+from hearsay.planning.faults import left_out, plan_faults
+from hearsay.planning.resolve import live_options
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 
 
 def options_of(**typed: Any) -> RunOptions:

@@ -24,10 +24,12 @@ from hearsay import (
 )
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import name_of, naming
-from hearsay.driver.planning import live_options, plan_faults
-from hearsay.driver.system_file import load_system, prepare, with_defaults
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import live_options, prepare
+from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 
 
 class Base(System):

@@ -9,15 +9,16 @@ import pytest
 
 from hearsay.base.names import Nanos
 from hearsay.driver.effects import WriteEvent
-from hearsay.driver.planning import driver_of, plan_faults
 from hearsay.histories.call import Failed, Indeterminate
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.nemesis.catalogue import STOCK
+from hearsay.planning.driver_setup import driver_of
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import workload_of
 from hearsay.runs.store import RunStore
+from hearsay.runs.workload_file import workload_of
 from tests.commands import hearsay, hearsay_here
 from tests.processes import ROOT
 from tests.system_under_test.nodes.test_launcher import survivors

@@ -100,8 +100,8 @@ BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*
 
 # The rooms of hearsay/, from the bottom up: each may import those before it.
 ROOMS = (
-    *("base", "machine", "runs", "judging", "driver", "live", "shrinking", "report", "export"),
-    *("library", "campaign", "web", "cli", "lab"),
+    *("base", "machine", "runs", "judging", "driver", "planning", "live", "shrinking", "report"),
+    *("export", "library", "campaign", "web", "cli", "lab"),
 )
 
 

@@ -17,15 +17,16 @@ from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.judging.judge import judge
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.kinds import variants_of
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import check_options, workload_of
+from hearsay.runs.parsing import check_options
 from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers

@@ -13,15 +13,17 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.sets import stable_latencies
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.effects import OpenClient
-from hearsay.driver.planning import driver_of, plan_faults
 from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.judge import judge
+from hearsay.planning.driver_setup import driver_of
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import read_options, workload_of
+from hearsay.runs.parsing import read_options
+from hearsay.runs.workload_file import workload_of
 from tests.hearsay.virtual_run import Run
 
 

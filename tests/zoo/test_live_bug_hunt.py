@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
-from hearsay.runs.resolve import check_options
+from hearsay.planning.faults import plan_faults
+from hearsay.runs.parsing import check_options
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 from tests.commands import hearsay_here

@@ -11,8 +11,6 @@ from typing import Any, Final
 from hearsay.base.errors import BadInput, ExitCode
 from hearsay.base.names import Nanos, NodeId
 from hearsay.cli.terminal import print_columns, print_text
-from hearsay.driver.planning import node_names
-from hearsay.driver.system_file import load_catalogue, prepare, with_defaults
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import (
     SAMPLE_NODES,
@@ -23,8 +21,12 @@ from hearsay.nemesis.kinds import (
     without_variant,
 )
 from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.faults import node_names
+from hearsay.planning.resolve import prepare
+from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import check_options, read_options
+from hearsay.runs.parsing import check_options, read_options
 
 _USUAL: Final = "A kind alone chooses among the variants with a star."
 

@@ -12,10 +12,10 @@ from hearsay.base.loading import names_code
 from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
-from hearsay.driver.planning import generator_of
 from hearsay.histories.call import Call
 from hearsay.histories.op import ProcessId
-from hearsay.runs.resolve import load_workload, require_complete, stock_name, workloads_of
+from hearsay.runs.workload_file import load_workload, require_complete, stock_name, workloads_of
+from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,
@@ -79,7 +79,7 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     """Return the workloads of ``system`` by name, and its ``Defaults.options``."""
     if not system:
         return dict(WORKLOADS), {}
-    from hearsay.driver.system_file import load_system  # noqa: PLC0415  It is slow to import.
+    from hearsay.planning.system_file import load_system  # noqa: PLC0415  It is slow to import.
 
     known, loaded = {}, load_system(system)
     defaults = loaded.defaults.options

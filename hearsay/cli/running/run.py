@@ -25,7 +25,6 @@ from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.terminal import Terminal
 from hearsay.cli.waiting import waiting
 from hearsay.driver.driver import Phase
-from hearsay.driver.planning import fitting_schedule, left_out
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     Completed,
@@ -46,6 +45,7 @@ from hearsay.library.judged_run import JudgedRun
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, make_run, run
 from hearsay.live.deterministic import MachineRecord
+from hearsay.planning.faults import fitting_schedule, left_out
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS

@@ -13,9 +13,9 @@ from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.failures import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.driver.system_file import code_from
 from hearsay.histories.quantities import format_count
 from hearsay.library.shrink import SECONDS, ShrinkResult, shrink_live
+from hearsay.planning.system_file import code_from
 from hearsay.runs.project import in_project
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import SYSTEMS

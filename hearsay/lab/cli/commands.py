@@ -150,7 +150,7 @@ def replay(
     """
     from hearsay.cli.running.deterministic import look_inside, replay_exactly
     from hearsay.cli.running.run import replay_live
-    from hearsay.driver.system_file import code_from
+    from hearsay.planning.system_file import code_from
     from hearsay.runs.project import in_project
     from hearsay.runs.store import RunStore
 

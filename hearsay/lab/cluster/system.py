@@ -40,8 +40,8 @@ from hearsay.lab.own_faults import (
 )
 from hearsay.nemesis.conditions import Evidence
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import clients_of
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.workload_file import clients_of
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Retries
 from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss, outsiders
 from hearsay.system_under_test.gossip_raft.core.messages import (

@@ -27,8 +27,8 @@ from hearsay.lab.simulated.checks import checks_of_traces
 from hearsay.lab.simulated.run import read_plan, world_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
-from hearsay.runs.resolve import clients_of
 from hearsay.runs.store import RunDirectory, broken_seals
+from hearsay.runs.workload_file import clients_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute
 from hearsay.workloads.client_options import Contact
 

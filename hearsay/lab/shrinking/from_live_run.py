@@ -14,7 +14,6 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import SECOND, Nanos
-from hearsay.driver.planning import fitting_schedule
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning
@@ -26,6 +25,7 @@ from hearsay.nemesis.faults.clock import SkewClock
 from hearsay.nemesis.faults.disk import FileFault, FlipBit
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.planning.faults import fitting_schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory

@@ -9,7 +9,7 @@ import pytest
 from hearsay.base.durations import Unit, parse_duration, whole_duration
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import combinations, read_spec
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 
 
 @pytest.mark.parametrize(

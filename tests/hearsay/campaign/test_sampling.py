@@ -20,9 +20,9 @@ from hearsay.campaign.records import TOLERATED, Findings, Ran, Record, Shrunk
 from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
 from hearsay.campaign.summary import Summary, coverage_of, summarize
 from hearsay.campaign.task import Task
-from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.cluster.tuning import LIVE_VALUES
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
 from tests.checker.verdicts import valid

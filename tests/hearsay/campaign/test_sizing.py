@@ -10,8 +10,8 @@ from hearsay.campaign.sizing import sizes_for
 from hearsay.campaign.spec import choices_of, spec_for, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.failover import FailoverAttempt
-from hearsay.driver.planning import plan_faults
 from hearsay.lab.cluster.system import GossipRaft
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 
 UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}

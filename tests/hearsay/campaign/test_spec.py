@@ -12,8 +12,8 @@ from hearsay.base.errors import BadInput
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import read_spec, tasks_of
 from hearsay.campaign.task import Task
-from hearsay.driver.planning import plan_faults
 from hearsay.nemesis.fault import kind_of
+from hearsay.planning.faults import plan_faults
 from tests.hearsay.cli.running.test_campaign import written
 
 ROOT = Path(__file__).parents[3]

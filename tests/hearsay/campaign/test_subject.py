@@ -13,8 +13,8 @@ import pytest
 from hearsay.campaign.groups import group_findings, write_tests
 from hearsay.campaign.records import Subject
 from hearsay.campaign.spec import tasks_of
-from hearsay.driver.planning import plan_faults
 from hearsay.nemesis.schedule import encode
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, ran

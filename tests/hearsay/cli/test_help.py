@@ -10,7 +10,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.cli.main import app
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 from tests.commands import hearsay_here
 
 

@@ -9,7 +9,7 @@ from typer.main import get_command
 
 from hearsay.cli.main import app, translate
 from hearsay.runs.options import OPTIONS
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 
 
 @pytest.mark.parametrize("command", ["run", "test"])

@@ -17,11 +17,11 @@ from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.pacing import PATIENCE_MAX, Reactions
-from hearsay.driver.planning import as_used, fault_times
 from hearsay.histories.call import Call, Failed, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
+from hearsay.planning.driver_setup import as_used, fault_times
 from hearsay.workloads.generators.base import Calls, Repeat, once
 from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
 

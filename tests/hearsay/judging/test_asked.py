@@ -8,10 +8,10 @@ from hearsay.base.errors import BadInput
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.driver.planning import plan_faults
 from hearsay.histories.cluster.event import Opened
 from hearsay.judging.asked import checkers_of, with_promise
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 
 

@@ -8,12 +8,12 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
-from hearsay.driver.planning import plan_faults
-from hearsay.driver.system_file import prepare
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
+from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import prepare
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore

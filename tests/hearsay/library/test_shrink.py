@@ -19,7 +19,6 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid
-from hearsay.driver.planning import live_options, plan_faults
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import JournalWriter
@@ -32,9 +31,11 @@ from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.disk import FlipBit, LosePower
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
+from hearsay.planning.driver_setup import opening_of
+from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import live_options
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
-from hearsay.runs.resolve import opening_of
 from hearsay.runs.store import RunStore
 from hearsay.shrinking.candidate import moves
 from tests.hearsay.shrinking.runs import ns, step, symptom

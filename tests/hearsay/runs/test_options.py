@@ -12,10 +12,11 @@ from typer.main import get_command
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import app
-from hearsay.driver.planning import live_options
 from hearsay.lab.cluster.system import GossipRaft
+from hearsay.planning.resolve import live_options
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.resolve import check_options, clients_of, read_options, workload_of
+from hearsay.runs.parsing import check_options, read_options
+from hearsay.runs.workload_file import clients_of, workload_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.peers import PEERS

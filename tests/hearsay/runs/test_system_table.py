@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.cli.waiting import EXPLAINING
 from hearsay.lab.cluster.requests import consistencies_of
-from hearsay.runs.resolve import READS
+from hearsay.runs.parsing import READS
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from tests.processes import ROOT, TIMEOUT_S

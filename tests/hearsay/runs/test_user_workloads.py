@@ -23,13 +23,15 @@ from hearsay.checker import functions
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.driver import planning
-from hearsay.driver.planning import live_options
-from hearsay.driver.system_file import load_system, with_defaults
 from hearsay.histories.op import ProcessId
 from hearsay.judging.judge import judge, judge_all
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.resolve import live_options
+from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import read_options, workload_of
+from hearsay.runs.parsing import read_options
+from hearsay.runs.workload_file import workload_of
+from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
 from hearsay.workloads.generators.base import Context
 from hearsay.workloads.options import BadSetting
@@ -244,10 +246,10 @@ def hang(*_: object) -> Iterable[Any]:
 def test_mistake_in_a_generator_is_blamed_on_its_line(
     members: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(planning, "STEP_MAX_S", 0.2)
+    monkeypatch.setattr("hearsay.system_under_test.user_code.generator.STEP_MAX_S", 0.2)
     context = Context(Nanos(0), (ProcessId(0),), 1)
     with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
-        planning.generator_of(own(**members), random.Random(1)).next(context)
+        generator_of(own(**members), random.Random(1)).next(context)
 
 
 def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
@@ -258,7 +260,7 @@ def test_a_generator_is_asked_in_one_thread_that_ends_with_it() -> None:
             threads.add(threading.current_thread())
             yield Read("x")
 
-    generator = planning.generator_of(own(calls=calls), random.Random(1))
+    generator = generator_of(own(calls=calls), random.Random(1))
     for _ in range(3):
         generator = generator.next(Context(Nanos(0), (ProcessId(0),), 1))[1]
     (thread,) = threads

@@ -17,7 +17,6 @@ import pytest
 from hearsay import Files, Node, Reconfigurable, Settling, System
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import pause
-from hearsay.driver.system_file import load_system
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
@@ -37,6 +36,7 @@ from hearsay.nemesis.faults.disk import (
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
+from hearsay.planning.system_file import load_system
 from hearsay.system_under_test.definition import with_settings
 from tests.commands import hearsay_here
 from tests.processes import ROOT

@@ -11,7 +11,7 @@ import pytest
 from hearsay import Node
 from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import BUNDLED, Raised, in_time
-from hearsay.driver.system_file import load_system
+from hearsay.planning.system_file import load_system
 from hearsay.system_under_test import node as programs
 from hearsay.system_under_test.definition import with_settings
 

@@ -9,11 +9,11 @@ from typing import Final
 from hearsay.base.names import MS, SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.driver.planning import plan_faults
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.own_faults import SIMULATED
 from hearsay.lab.simulated.run import CORRECT, Simulated, simulate
 from hearsay.nemesis.plan import Pace
+from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 RESTLESS: Final = Pace(

@@ -30,13 +30,13 @@ from hearsay import (
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import name_of, naming
 from hearsay.base.wall_clock import RunClock
-from hearsay.driver.system_file import with_defaults
 from hearsay.histories.op import ProcessId
 from hearsay.live import system as live_system
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
+from hearsay.planning.defaults import with_defaults
 from hearsay.system_under_test.nodes import nodes
 from hearsay.workloads.client_options import Contact
 

@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.systems import about, copy_system, file_of, show_systems, write_start
-from hearsay.driver.system_file import load_system
+from hearsay.planning.system_file import load_system
 from hearsay.runs.system_table import SYSTEMS
 
 

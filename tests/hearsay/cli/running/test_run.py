@@ -13,9 +13,9 @@ import pytest
 from hearsay.base.errors import ExitCode
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
-from hearsay.driver.planning import live_options
 from hearsay.library import run as library
 from hearsay.live.run import Incomplete
+from hearsay.planning.resolve import live_options
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.processes import ROOT

@@ -13,7 +13,6 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
-from hearsay.driver.planning import plan_faults
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
 from hearsay.lab.own_faults import SIMULATED
@@ -52,6 +51,7 @@ from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, Leader, Named, There
 from hearsay.nemesis.trigger import Leads, Restarts
+from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.shrinking.candidate import simpler_faults, without_triggers
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions

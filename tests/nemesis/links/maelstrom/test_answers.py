@@ -12,7 +12,6 @@ from hearsay.base.names import Nanos
 from hearsay.checker.answers import MalformedAnswer, check_answers
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, combine
-from hearsay.driver.system_file import with_defaults
 from hearsay.histories.call import (
     Add,
     Append,
@@ -29,8 +28,9 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.asked import checkers_of
+from hearsay.planning.defaults import with_defaults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.resolve import read_options
+from hearsay.runs.parsing import read_options
 from hearsay.system_under_test.databases.maelstrom import Client, Maelstrom
 from hearsay.system_under_test.maelstrom import AnswerBody
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from hearsay.checker.answers import MalformedAnswer
-from hearsay.driver.system_file import with_defaults
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
-from hearsay.runs.resolve import read_options
+from hearsay.planning.defaults import with_defaults
+from hearsay.runs.parsing import read_options
 from hearsay.system_under_test.databases.maelstrom import Client
 from hearsay.system_under_test.maelstrom import AnswerBody
 

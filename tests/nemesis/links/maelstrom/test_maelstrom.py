@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.driver.system_file import load_system
 from hearsay.histories.call import Add, Call, Increment, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.partition import isolate
+from hearsay.planning.system_file import load_system
 from hearsay.system_under_test.definition import with_settings
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import System

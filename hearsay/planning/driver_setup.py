@@ -1,0 +1,128 @@
+"""Set up a run's driver and its journal's first line, and read back when its faults struck."""
+
+from __future__ import annotations
+
+from functools import partial
+from itertools import pairwise
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from hearsay.base.names import MS, Nanos
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.driver.driver import Driver
+from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.options import RECOVERY_MAX, DriverOptions
+from hearsay.histories.call import Call
+from hearsay.histories.cluster.event import Opened
+from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import Script
+from hearsay.runs.workload_file import clients_of
+from hearsay.system_under_test.user_code.generator import generator_of
+from hearsay.workloads.base import Workload
+from hearsay.workloads.client_options import TXN_BURST
+from hearsay.workloads.generators.base import (
+    Calls,
+    Generator,
+    Phases,
+    Repeat,
+    Stagger,
+    TimeLimit,
+    draws_from,
+    once,
+)
+from hearsay.workloads.generators.combinators import Scripted, UntilOk
+
+
+def driver_of(
+    options: RunOptions,
+    workload: Workload,
+    schedule: Schedule,
+    *,
+    recovery_max: Nanos = RECOVERY_MAX,
+    script: Script | None = None,
+    first_read: Call | None = None,
+    grace_ms: int = 0,
+    interleaves_transactions: bool = True,
+) -> Driver:
+    """Return the driver of a new run; a ``script`` replaces the workload's generator.
+
+    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
+    """
+    reads_at_end = script is None or script.final_reads
+    time_limit = Nanos(int(options.time_s * 1e9))
+    return Driver(
+        DriverOptions(
+            concurrency=options.concurrency,
+            nodes_count=options.nodes,
+            time_limit=time_limit,
+            operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
+            quiet=Nanos(round(workload.quiet_s * 1e9) if reads_at_end else 0),
+            recovery_max=recovery_max,
+            reconnect_ops=clients_of(options).reconnect_ops,
+            reaction_max=round(1.5e9 * (options.stall_max_s or 0)),  # Or no fault would show one.
+            failover_max=round(1e9 * (options.failover_time_s or 0)),
+            awaits_failover=options.automatic_failover,
+            keeps_durations=options.fault_time is not None,
+        ),
+        TimeLimit(time_limit, Scripted(script.calls))
+        if script
+        else _drawn(options, workload, interleaves_transactions, first_read),
+        partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
+        fault_times(schedule),
+    )
+
+
+def fault_times(schedule: Schedule) -> list[FaultTime]:
+    """Return what the driver must know of the faults in ``schedule``."""
+    return [
+        FaultTime(it.at_ns, it.duration_ns, it.when, it.repeats(before), it.waits, it.holds)
+        for before, it in pairwise((heal_at(0), *schedule.steps[:-1]))
+    ]
+
+
+def as_used(planned: Schedule, driver: Driver) -> Schedule:
+    """Return a paced plan with the times that ``driver`` has given its faults, as far as it got."""
+    steps = [
+        replace(
+            step,
+            at_ns=Nanos(used.at // MS * MS),
+            duration_ns=Nanos(used.duration // MS * MS),
+            waits=False,
+            holds=False,
+        )
+        for step, used in zip(planned.steps, driver.times_used(), strict=False)
+    ]
+    ends = (step.end_ns for step in (*steps, planned.steps[-1]))
+    return Schedule(steps=(*steps, heal_at(max(ends))))
+
+
+def _drawn(
+    options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None
+) -> Generator:
+    can_conflict = interleaves and any(
+        isinstance(checker, TransactionChecker) for checker in workload.checkers
+    )
+    calls = generator_of(workload, options.stream("workload"))
+    if first_read is not None:
+        calls = Phases((UntilOk(Repeat(once(first_read))), calls))
+    return Stagger(
+        Nanos(max(1, int(1e9 / options.rate_hz))),
+        draws_from(options.stream("pace")),
+        calls,
+        burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
+    )
+
+
+def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
+    """Return the first line of the run's journal."""
+    faults = tuple(step.describe() for step in schedule.steps[:-1])
+    return Opened(
+        workload=options.workload,
+        workload_place=options.workload_place or UNSET,
+        options=options.workload_options,
+        faults=faults,
+        is_paced=schedule.is_paced or UNSET,
+        consistency_model=options.consistency_model or UNSET,
+    )

@@ -1,0 +1,197 @@
+"""Plan the faults of a run from its options, for live and simulated runs alike."""
+
+from __future__ import annotations
+
+import math
+from contextlib import suppress
+from itertools import chain
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.seeds import derive
+from hearsay.checker.metrics import AVAILABILITY
+from hearsay.driver.pacing import pace_scale
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
+from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.kinds import ALL
+from hearsay.nemesis.plan import Pace, plan
+from hearsay.nemesis.schedule import Schedule, check_fits
+from hearsay.planning.schedule_file import load_schedule
+from hearsay.planning.system_file import load_catalogue
+from hearsay.runs.limits import read_duration
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory
+
+ALL_AT_ONCE: Final = 3
+"""The default limit on simultaneous faults with ``--faults all``."""
+
+FAULT_MARGIN_S: Final = (Pace().first_ns + Pace().recovery_ns + Pace().tail_ns) / 1e9
+"""The seconds that a run usually has before and after its faults."""
+
+
+def plan_faults(
+    options: RunOptions,
+    catalogue: Catalogue | None = None,
+    *,
+    pace: Pace | None = None,
+    leader_first: bool = True,
+) -> Schedule:
+    """Return the schedule of faults for a run, drawn from its seed or read from its file.
+
+    ``catalogue`` has the faults of its system; if it is not given, that system is loaded.
+    Unless ``pace`` or the options fix the times, drawn faults are paced by the system's progress.
+
+    Raises:
+        BadInput: A kind of fault is unknown, or impossible in this system or time; or the
+            schedule file is wrong.
+    """
+    catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
+    if options.failover_time_s and (options.schedule or options.fault_time):
+        raise BadOption("--failover-time", "it cannot be combined with --schedule or --fault-time")
+    if options.schedule is not None:
+        if options.fault_time is not None:
+            raise BadOption("--fault-time", "it cannot be combined with --schedule")
+        if options.at_events:
+            raise BadOption(
+                "--at-events",
+                "it cannot be combined with --schedule; give the faults in that file"
+                " the field 'when'",
+            )
+        return load_schedule(options.schedule, nodes, catalogue)
+    at_once = options.at_once
+    if at_once is None:
+        at_once = ALL_AT_ONCE if ALL in options.faults else 1
+    until, fixed = Nanos(int(options.time_s * 1e9)), fixed_pace(options)
+    try:
+        return plan(
+            derive(options.seed, "nemesis"),
+            fault_kinds(options, catalogue),
+            nodes,
+            until,
+            pace=pace or fixed,
+            is_paced=pace is None and fixed is None,
+            scale=pace_scale(round(1e9 * (options.failover_time_s or 0))),
+            leader_first=leader_first,
+            at_once=at_once,
+            at_events=options.at_events,
+            catalogue=catalogue,
+        )
+    except (ImpossiblePlan, MalformedSchedule) as error:
+        raise BadOption("--faults", str(error)) from error
+
+
+def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
+    """Return the kinds and variants that ``--faults`` asks for, with "all" spelled out."""
+    nodes = node_names(options)
+    kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
+    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in kinds)
+    return tuple(chain.from_iterable(named))
+
+
+def fixed_pace(options: RunOptions) -> Pace | None:
+    """Return the pace of a run whose faults have fixed lengths; raise ``BadInput`` for wrong ones.
+
+    If the run requires availability, its faults must outlast the time-out: else a node that just
+    waits for their end is available.
+    """
+    usual = Pace()
+    if options.fault_time is not None:
+        return _requested_pace(options, options.fault_time)
+    if AVAILABILITY not in options.workload_options:
+        return None
+    if (least_ns := options.operation_timeout_ms * MS + SECOND) <= usual.duration_min_ns:
+        return usual
+    return Pace(
+        duration_min_ns=least_ns,
+        duration_max_ns=least_ns + usual.duration_max_ns - usual.duration_min_ns,
+        interval_ns=least_ns + usual.recovery_ns,
+    )
+
+
+def read_fault_time(text: str) -> tuple[float, float]:
+    """Return the least and the most seconds of ``--fault-time``; raise ``BadInput`` if wrong."""
+    least, _, most = text.partition("..")
+    least_s, most_s = (read_duration("fault-time", it) for it in (least, most or least))
+    if not 0.001 <= least_s <= most_s < math.inf:
+        why = "must be a time, or a range such as 2s..5s, of at least 1 ms"
+        raise BadOption("--fault-time", f"{text!r} {why}")
+    return least_s, most_s
+
+
+def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
+    least_s, most_s = read_fault_time(fault_time)
+    if options.at_events:
+        why = "it cannot be combined with --at-events, whose faults are cut to fit their events"
+        raise BadOption("--fault-time", why)
+    if options.faults and options.time_s < most_s + 1:
+        raise BadOption(
+            "--fault-time",
+            f"a fault of {most_s:g} s does not fit into a run of {options.time_s:g} s;"
+            f" give --time {math.ceil(most_s + FAULT_MARGIN_S)} or more",
+        )
+    usual, least_ns = Pace(), round(least_s * 1e9)
+    # In a short run, the calm times around the fault give way.
+    share = min(1, max(0, options.time_s - least_s - 0.001) / FAULT_MARGIN_S)
+    return Pace(
+        first_ns=int(usual.first_ns * share),
+        duration_min_ns=least_ns,
+        duration_max_ns=round(most_s * 1e9),
+        recovery_ns=int(usual.recovery_ns * share),
+        interval_ns=usual.interval_ns - usual.duration_min_ns + least_ns,
+        tail_ns=int(usual.tail_ns * share),
+    )
+
+
+def left_out(options: RunOptions) -> list[str]:
+    """Return lines that say which faults the kinds in ``--faults`` leave out, and why."""
+    if options.schedule is not None:
+        return []
+    catalogue, nodes, lines = load_catalogue(options), node_names(options), []
+    for kind in filter(catalogue.kinds.__contains__, options.faults):
+        if catalogue.is_void(kind, nodes):
+            lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
+        with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
+            lines += [f"--faults {kind} leaves out {it}" for it in catalogue.missing(kind, nodes)]
+    for why, kinds in catalogue.left_out(nodes).items() if ALL in options.faults else ():
+        if unnamed := [kind for kind in kinds if kind not in options.faults]:
+            lines.append(f"--faults all leaves out {', '.join(unnamed)}: {why}")
+    return lines
+
+
+def node_names(options: RunOptions) -> tuple[NodeId, ...]:
+    """Return the names of all nodes: n0, n1 and so on."""
+    return tuple(NodeId(f"n{number}") for number in range(options.nodes))
+
+
+def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
+    """Return ``options`` with the kinds of faults taken from the file ``options.schedule``, if any.
+
+    The run is also lengthened if it would end before that schedule does.
+
+    Raises:
+        BadInput: The file is wrong.
+    """
+    if options.schedule is None:
+        return options
+    steps = load_schedule(options.schedule, node_names(options), catalogue).steps
+    kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
+    time_s = max(options.time_s, steps[-1].at_ns / 1e9)
+    return replace(options, faults=tuple(kinds), time_s=time_s)
+
+
+def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
+    """Read the fault schedule of ``run``, and check that it fits the cluster of ``options``.
+
+    Raises:
+        BadInput: ``schedule.json`` is broken, or does not fit the cluster.
+    """
+    schedule = run.read_schedule()
+    try:
+        check_fits(schedule, node_names(options))
+    except NemesisError as error:
+        raise BadInput(f"{run.schedule}: {error}") from error
+    return schedule

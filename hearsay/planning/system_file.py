@@ -1,0 +1,186 @@
+"""Load a user's system, and check before a run that it can do what the run needs.
+
+``--system`` names a system as ``store.py``, ``store.py:NAME`` or ``package.module:NAME``. Systems
+that come with Hearsay have bare names, such as ``etcd``.
+"""
+
+from __future__ import annotations
+
+import copy
+import importlib
+import importlib.util
+import re
+import shlex
+import sys
+from importlib import metadata
+from pathlib import Path
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.loading import load
+from hearsay.base.spelling import not_one_of
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.supported import catalogue_of
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.parsing import refuse_message_limit
+from hearsay.runs.project import file_named
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.system_table import SYSTEMS
+from hearsay.runs.workload_file import absolute
+from hearsay.system_under_test.definition import (
+    NETWORKS,
+    nodes_by_role,
+    options_of,
+    require_complete,
+    with_settings,
+)
+from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.system import System, overrides
+
+
+def load_catalogue(options: RunOptions) -> Catalogue:
+    """Return the faults of the system of ``options``.
+
+    Raises:
+        BadInput: The system cannot be loaded, or is incomplete.
+    """
+    return catalogue_of(system_for(options))
+
+
+def load_system(where: str) -> System:
+    """Return the system that ``where`` names.  This imports, and so runs, the user's code.
+
+    Raises:
+        BadInput: There is no such file, module or name, or it is not a ``System``.
+    """
+    if where in SYSTEMS:
+        return _bundled(where)
+    if where.isidentifier() and importlib.util.find_spec(where) is None:
+        raise BadOption("--system", not_one_of(where, SYSTEMS))
+    return load(where, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
+
+
+def code_from(system: str | None, run: RunDirectory) -> dict[str, str | None]:
+    """Return the options of ``run`` that ``--system`` replaces, as ``in_project`` takes them.
+
+    Raises:
+        BadInput: The system cannot be loaded, or the run was simulated.
+    """
+    if system is None:
+        return {}
+    record = run.read_record()
+    if record.is_simulated:
+        raise BadOption("--system", f"{run.path.name} is a simulated run of the built-in cluster")
+    import_path = absolute(SYSTEMS[system].module if system in SYSTEMS else system, "system")
+    named: dict[str, str | None] = {
+        "system": system if system in SYSTEMS else import_path,
+        "inspector": inspector_of(load_system(system)),
+    }
+    workload = record.options.workload_place or ""
+    if listed := re.search(r"\.workloads\[[\w-]+]$", workload):
+        named["workload_place"] = import_path + listed[0]
+    elif workload and file_named(workload) == file_named(record.system_place):
+        named["workload_place"] = f"{import_path.rpartition(':')[0]}:{workload.rpartition(':')[2]}"
+    return named
+
+
+def system_for(options: RunOptions) -> System:
+    """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
+    system = with_settings(load_system(options.system), options.settings)
+    require_complete(system)
+    special = {
+        "--bug": options.bug,
+        "--reads": None if options.reads == OPTIONS["reads"].default else options.reads,
+        "--option retries": options.workload_options.get("retries"),
+    }
+    for flag, value in special.items():
+        name = flag.split()[-1].lstrip("-")
+        if value is not None and name not in options_of(system):
+            raise BadOption(
+                flag, f"works only with the built-in cluster, not with {options.system}"
+            )
+        system = system if value is None else with_settings(system, {name: str(value)}, flag)
+    system = on_network(system, options.network)
+    if system.network == "hosts" and overrides(system, "address"):
+        raise BadInput(
+            f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, where"
+            " hosts cannot reach; use --network proxies"
+        )
+    entry = SYSTEMS.get(options.system)
+    is_routed = isinstance(system.messages, MaelstromNetwork)
+    if not is_routed:
+        refuse_message_limit(options)
+    if system.network == "hosts" and (is_routed or (entry is not None and entry.needs_proxies)):
+        raise BadInput(f"--network hosts: {options.system} runs only with --network proxies")
+    return system
+
+
+def on_network(system: System, network: str | None) -> System:
+    """Return ``system`` with the ``network`` that a run names, if it names one.
+
+    Raises:
+        BadInput: There is no such network.
+    """
+    if network is None or network == system.network:
+        return system
+    if network not in NETWORKS:
+        raise BadOption("--network", not_one_of(network, NETWORKS))
+    changed = copy.copy(system)
+    vars(changed)["network"] = network  # It may be a frozen dataclass.
+    if changed.network != network:
+        raise BadOption("--network", f"{type(system).__name__}.network is a property, and decides")
+    return changed
+
+
+def inspector_of(system: System) -> str:
+    """Return ``system.inspector``, in a form that holds in every directory."""
+    if not isinstance(system.inspector, str):
+        name = type(system).__name__
+        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:LogsLine"')
+    file, colon, name = system.inspector.rpartition(":")
+    if not file.endswith(".py"):
+        return system.inspector
+    owner = next(kind for kind in type(system).__mro__ if "inspector" in vars(kind))
+    beside = getattr(sys.modules.get(owner.__module__), "__file__", "")
+    return f"{(Path(beside).parent / file).resolve()}{colon}{name}"
+
+
+def count_nodes(system: System, wanted: int | None) -> int | None:
+    """Return the number of nodes for a run that asks for ``wanted``; ``None`` is the default.
+
+    Raises:
+        BadInput: The roles of ``system`` are wrong, or add up to another number.
+    """
+    total = sum(map(len, nodes_by_role(system).values()))
+    if total and wanted not in (None, total):
+        raise BadOption(
+            "--nodes",
+            f"{type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
+            f" {total} nodes and not {wanted}; leave --nodes out",
+        )
+    return total or wanted or system.defaults.nodes
+
+
+def _bundled(name: str) -> System:
+    """Return a system that comes with Hearsay.
+
+    Raises:
+        BadInput: The Python package that its clients use is not installed.
+    """
+    try:
+        system: System = importlib.import_module(SYSTEMS[name].module).system
+    except ModuleNotFoundError as error:
+        raise BadInput(
+            f"--system {name}: the Python package {error.name} is not installed;"
+            f" try: {_install_command(name.partition('_')[0])}"
+        ) from error
+    return system
+
+
+def _install_command(extra: str) -> str:
+    """Return the command that adds the packages of one of Hearsay's extras to this environment."""
+    marker = f'; extra == "{extra}"'
+    needs = metadata.requires("hearsay") or ()
+    packages = [need.removesuffix(marker) for need in needs if need.endswith(marker)]
+    if importlib.util.find_spec("pip") is None:  # uv makes environments without it.
+        return shlex.join(["uv", "pip", "install", *packages, "--python", sys.executable])
+    return shlex.join([sys.executable, "-m", "pip", "install", *packages])

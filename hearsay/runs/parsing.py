@@ -1,0 +1,176 @@
+"""Turn what people type into the options of a run, and check their values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from types import NoneType
+from typing import Any, Final, get_args
+
+import msgspec
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.loading import names_code
+from hearsay.base.spelling import not_one_of
+from hearsay.checker.metrics import MSGS_PER_OP
+from hearsay.machine.settings import machine_settings
+from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
+from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions
+from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
+from hearsay.runs.workload_file import (
+    absolute,
+    load_workload,
+    settings_of,
+    workload_of,
+)
+from hearsay.workloads.base import Workload
+from hearsay.workloads.limits import limits_of
+from hearsay.workloads.options import Setting
+from hearsay.workloads.peers import meant_by
+
+READS: Final = ("linearizable", "local", "lease", "mixed")
+
+
+def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
+
+    Args:
+        typed: The values that the user gave, by the option's name in Python; ``None`` means that an
+            option is not set.  An option that is text on the command line may be given as text or
+            as a value: ``"kill,pause"`` or ``("kill", "pause")``.  Other tools' names for
+            workloads, such as Maelstrom's, are accepted as aliases.
+
+    Raises:
+        BadInput: An option is unknown or has a wrong value; the message names it.
+    """
+    known = {name: one for one in OPTIONS.values() for name in one.spellings}
+    given: dict[str, Any] = {}
+    for name, value in typed.items():
+        if name not in known:
+            there = sorted(one.identifier for one in OPTIONS.values())
+            raise BadInput(f"option {not_one_of(name, there)}")
+        is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
+        if not is_default:
+            given[known[name].field] = value
+    chosen: str | Workload | None = given.get("workload")
+    preset: Mapping[str, Setting] = {}
+    if isinstance(chosen, str) and not names_code(chosen):
+        peer = meant_by(chosen, is_foreign=False)
+        if peer.workload != chosen:
+            given["workload_alias"] = chosen
+        given["workload"] = chosen = peer.workload
+        preset = peer.settings
+    elif isinstance(chosen, str):
+        given["workload_place"] = absolute(chosen)
+        chosen = load_workload(given["workload_place"], settings_in(typed))
+        given["workload"] = chosen.name
+    if isinstance(given.get("concurrency"), str):
+        given["concurrency"] = _count_clients(given["concurrency"], given.get("nodes"))
+    for option in OPTIONS.values():
+        if option.field in given:
+            given[option.field] = _value(option, given[option.field], chosen)
+    if preset:
+        given["workload_options"] = {**preset, **given.get("workload_options", {})}
+    return given
+
+
+def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
+    """Return the settings of the system among options as ``read_options`` takes them."""
+    settings: dict[str, str] = _value(OPTIONS["set"], typed.get("set") or (), None)
+    return settings
+
+
+def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
+    if option.field in ("workload_options", "settings", "machine"):
+        if isinstance(value, Mapping):
+            value = [f"{name}={setting}" for name, setting in value.items()]
+        texts = value if isinstance(value, list | tuple) else [value]
+        if not all(isinstance(text, str) for text in texts):
+            raise BadOption(f"--{option.name}", f"{value!r} is not of the form NAME=VALUE")
+        if option.field != "workload_options":
+            return _named_values(f"--{option.name}", texts)
+        return settings_of(chosen, texts)
+    if option.field == "faults" and isinstance(value, str):
+        value = _kinds(value)
+    if option.metavar == DURATION:
+        return read_duration(option.name, value)
+    try:
+        return msgspec.convert(value, option.type)
+    except msgspec.ValidationError as error:
+        raise BadOption(f"--{option.name}", str(error)) from error
+
+
+def _count_clients(text: str, nodes: object) -> int:
+    """Parse a number of clients, "8", or a number for each of the ``nodes``, "2n"."""
+    if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", text)) is None:
+        raise BadOption(
+            "--concurrency", f"{text!r} is neither a whole number nor one per node, as 2n"
+        )
+    if not found[2]:
+        return int(found[1])
+    if not isinstance(nodes, int):
+        raise BadOption("--concurrency", f"{text} needs the number of nodes; add --nodes")
+    return int(found[1]) * nodes
+
+
+def _kinds(text: str) -> list[str]:
+    """Parse a comma-separated list of fault kinds; "none" gives an empty list.
+
+    Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
+    off all faults.
+    """
+    kinds = [kind.replace("_", "-") for part in text.split(",") if (kind := part.strip())]
+    if not kinds:
+        raise BadOption("--faults", "the list is empty; name kinds of faults, or say 'none'")
+    if kinds == ["none"]:
+        return []
+    if "none" in kinds:
+        raise BadOption("--faults", f"'none' cannot be combined with faults, as in {text!r}")
+    return kinds
+
+
+def _named_values(flag: str, texts: Iterable[str]) -> dict[str, str]:
+    """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
+    settings: dict[str, str] = {}
+    for text in texts:
+        name, equals, value = text.partition("=")
+        if not equals:
+            raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
+        if name in settings:
+            raise BadInput(f"{flag} {name}: it is given twice")
+        settings[name] = value
+    return settings
+
+
+def check_options(options: RunOptions) -> None:
+    """Raise ``BadInput`` if an option is out of range or names something unknown."""
+    for name, option in OPTIONS.items():
+        value = getattr(options, option.field)
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            check_number(name, value)
+    check_nodes(options.system, options.nodes)
+    if options.time_s * options.rate_hz > OPERATIONS_MAX:
+        calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"
+        raise BadOption(
+            "--rate",
+            f"{calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
+            " lower --rate or --time",
+        )
+    if options.reads not in READS:
+        raise BadOption("--reads", not_one_of(options.reads, READS))
+    if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
+        raise BadOption("--bug", not_a_bug(options.bug, bugs))
+    if options.machine and not options.deterministic:
+        raise BadOption("--machine", "only a deterministic run has one; add --deterministic")
+    machine_settings(options.machine, options.seed)
+    workload_of(options)
+
+
+def refuse_message_limit(options: RunOptions) -> None:
+    """Raise ``BadInput`` if a run limits its messages; call this if its system records none."""
+    for limit in limits_of(None, options.workload_options):
+        if limit.metric == MSGS_PER_OP:
+            raise BadInput(
+                f"--option {limit.option}: {options.system} does not record its messages, so they"
+                " cannot be counted; leave the option out"
+            )

@@ -1,0 +1,176 @@
+"""Load the workload of a run, apply its options, and check that a user's workload is complete.
+
+A user's workload is found by its *place*: ``FILE.py:NAME``, or ``FILE.py:SYSTEM.workloads[NAME]``
+if a system lists it.  A run stores the place, with an absolute path, so that it can be judged
+again.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from difflib import get_close_matches
+from inspect import getattr_static
+from pathlib import Path
+from typing import Any, Final
+
+from hearsay.base.errors import BadOption
+from hearsay.base.loading import load
+from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
+from hearsay.base.spelling import not_one_of
+from hearsay.checker.base import Model
+from hearsay.checker.models.catalogue import MODELS
+from hearsay.histories.call import Call
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.system import System
+from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
+from hearsay.workloads.client_options import ClientOptions
+from hearsay.workloads.options import BadSetting, Setting, UnknownWorkload, with_settings
+from hearsay.workloads.peers import meant_by
+from hearsay.workloads.shapes import shapes_of
+
+_SYSTEM: Final[Any] = System  # mypy refuses an abstract class as a ``type``.
+
+_LISTED: Final = re.compile(r"(?P<system>.+)\.workloads\[(?P<name>[^]]+)]")
+
+
+def workload_of(options: RunOptions) -> Workload:
+    """Return the workload that the options name.
+
+    Raises:
+        BadInput: There is no such workload, or it does not accept a given ``--option``.
+    """
+    place = options.workload_place
+    chosen = options.workload if place is None else load_workload(place, options.settings)
+    with _named():
+        return workload(chosen, options.workload_options)
+
+
+def settings_of(name: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
+    """Parse "NAME=VALUE" options of the workload ``name``, or of any workload if it is ``None``.
+
+    Raises ``BadInput`` if an option is wrong.
+    """
+    with _named():
+        return settings(name, texts)
+
+
+def clients_of(options: RunOptions) -> ClientOptions:
+    """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
+    with _named():
+        return clients(options.workload_options)
+
+
+def load_workload(place: str, settings: Mapping[str, Setting] | None = None) -> Workload:
+    """Return the workload at ``place``; ``settings`` are for the system that lists it.
+
+    Raises:
+        BadInput: There is no such workload, or it is incomplete.
+    """
+    file = place.rpartition(":")[0]
+    if file.endswith(".py") and not Path(file).is_file():
+        raise BadOption("--workload", f"{file}, which should define the workload, does not exist")
+    if (listed := _LISTED.fullmatch(place)) is None:
+        return require_complete(load(place, Workload, "--workload"))
+    system = with_settings(load(listed["system"], _SYSTEM, "--workload"), settings or {}, System)
+    found = workloads_of(system).get(listed["name"])
+    if not isinstance(found, Workload):
+        raise BadOption("--workload", f"{listed['system']} no longer lists {listed['name']!r}")
+    return require_complete(found)
+
+
+def absolute(place: str, default: str = "workload") -> str:
+    """Return ``place`` with an absolute path, and with the name ``default`` if it has none."""
+    file, colon, name = place.rpartition(":")
+    if not colon:
+        file, name = place, default
+    return f"{Path(file).resolve() if file.endswith('.py') else file}:{name}"
+
+
+def place_in(system: str, chosen: Workload) -> str:
+    """Return the place of a workload that the system at the place ``system`` lists."""
+    return f"{absolute(system, 'system')}.workloads[{chosen.name}]"
+
+
+def workloads_of(system: System) -> dict[str, str | Workload]:
+    """Return the entries of ``System.workloads`` by name, in their order.
+
+    Raises:
+        BadInput: It is not a list of names and workloads.
+    """
+    where = f"{type(system).__name__}.workloads"
+    with blaming(where, type(system)):
+        entries: object = system.workloads
+    if isinstance(entries, str) or not isinstance(entries, Collection):
+        raise BadOption("--system", f"{where} is {entries!r}, not a tuple; one entry needs a comma")
+    found = (each if isinstance(each, str) else _instance(each) for each in entries)
+    return {each if isinstance(each, str) else each.name: each for each in found}
+
+
+def stock_name(name: str) -> str:
+    """Return Hearsay's name of the stock workload that users may know by another tool's name."""
+    return meant_by(name, is_foreign=False).workload
+
+
+def require_complete(chosen: Workload) -> Workload:
+    """Return ``chosen``; raise ``UserCodeFailed`` if something is missing or of the wrong kind."""
+    kind = type(chosen)
+    method = kind.calls if kind.generator is Workload.generator else kind.generator
+    if method is Workload.calls:
+        raise UserCodeFailed(f"{kind.__name__} needs a method calls(rng), or generator(rng)")
+    with blaming(f"the workload {kind.__name__}", method):
+        problem = _problem_of(chosen)
+    if problem:
+        raise mistake_in(method, f"{kind.__name__}{problem}")
+    return chosen
+
+
+@contextmanager
+def _named() -> Iterator[None]:
+    """Turn an unknown workload or a bad workload option into ``BadInput``, naming the flag."""
+    try:
+        yield
+    except UnknownWorkload as error:
+        raise BadOption("--workload", not_one_of(error.name, names_of_workloads())) from error
+    except BadSetting as error:
+        raise BadOption("--option", str(error)) from error
+
+
+def _instance(which: object) -> Workload:
+    if isinstance(which, type) and issubclass(which, Workload):
+        with blaming(f"{which.__name__}()", which):
+            return which()
+    if not isinstance(which, Workload):
+        raise BadOption(
+            "--system", f"among its workloads, {which!r} is neither a name nor a hearsay.Workload"
+        )
+    return which
+
+
+def _problem_of(chosen: Any) -> str:
+    name, model, checkers = chosen.name, chosen.model, chosen.checkers
+    if not isinstance(name, str) or not re.fullmatch(r"\w[\w-]*", name):
+        return f".name is {name!r}; use letters, digits, '-' and '_'"
+    if model not in (None, *MODELS) and not isinstance(model, Model):
+        return f".model is {model!r}, not an instance of a hearsay.Model or a stock model's name"
+    if not isinstance(checkers, Collection) or not all(map(_is_checker, checkers)):
+        return f".checkers is {checkers!r:.80}, not a tuple of functions; one needs a comma"
+    for member in ("model", "checkers", "final_calls"):
+        # Misspelt, one of these would be left out silently, and the run might be valid without it.
+        if getattr_static(chosen, member) is getattr(Workload, member):
+            own = set(dir(chosen)) - set(dir(Workload))
+            for typo in get_close_matches(member, [each for each in own if each[0] != "_"], 1, 0.9):
+                return f".{typo} means nothing to Hearsay; did you mean {member}?"
+    if model is None and not checkers:
+        return " has neither a model nor checkers, so nothing would be judged"
+    kinds: Collection[object] = shapes_of(chosen.answers)
+    for kind in kinds:
+        if not (isinstance(kind, type) and issubclass(kind, Call)):
+            return f".answers has the key {kind!r}, which is not a class of calls"
+    return ""
+
+
+def _is_checker(each: object) -> bool:
+    return callable(each) or type(each).__module__.startswith("hearsay.checker.")
