@@ -30,6 +30,9 @@ class Entry:
         simulated_faults: The ``Catalogue`` of the faults that its simulator injects.
         shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
             the exit code; or ``None`` if the failure does not show there.
+        replay: A function that does the work of ``hearsay replay`` in its simulator, and returns
+            the exit code.
+        futures: The same for ``hearsay replay --until``, which continues a run with other seeds.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
@@ -43,6 +46,8 @@ class Entry:
     simulate: str = ""
     simulated_faults: str = ""
     shrinker: str = ""
+    replay: str = ""
+    futures: str = ""
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
@@ -77,6 +82,8 @@ SYSTEMS: Final[Mapping[str, Entry]] = {
         simulate="hearsay.lab.simulator:run_seed",
         simulated_faults="hearsay.lab.own_faults:SIMULATED",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
+        replay="hearsay.lab.cli.replay:replay_simulated",
+        futures="hearsay.lab.cli.replay:try_futures",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Annotated, Any, Literal
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.help import (
     CAMPAIGN,
     WORKERS,
@@ -21,7 +24,8 @@ from hearsay.cli.options import (
     duration_option,
     takes_run_options,
 )
-from hearsay.runs.options import RUN
+from hearsay.runs.options import ONLY_BUILT_IN, RUN
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -238,3 +242,88 @@ def kernel(
     from hearsay.cli.running.deterministic import make_kernel
 
     raise typer.Exit(make_kernel(source))
+
+
+@app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
+def replay(
+    run: RunArgument = "latest",
+    simulated: Annotated[
+        bool,
+        typer.Option(
+            "--simulated",
+            help="Repeat a live run in simulation, as closely as possible.",
+            rich_help_panel=ONLY_BUILT_IN,
+        ),
+    ] = False,
+    until: Annotated[
+        str | None,
+        typer.Option(
+            help="Stop at this virtual time, or at the first violation.",
+            metavar="DURATION|failure",
+        ),
+    ] = None,
+    command: Annotated[
+        str | None,
+        typer.Option(
+            "--exec",
+            help="Run this shell command in the machine at --until. $N0 is the address of n0, "
+            "$N0_DIRECTORY its directory, and $ADDRESSES lists all addresses.",
+            metavar="COMMAND",
+        ),
+    ] = None,
+    then: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SEEDS",
+            help="Range of seeds, A..B, or one seed; the run is continued from --until once "
+            "with each seed. [default: 0..99]",
+            rich_help_panel=ONLY_BUILT_IN,
+        ),
+    ] = None,
+    jobs: Annotated[
+        int,
+        typer.Option(
+            help="Number of processes for --then; 0: one for each core.",
+            metavar="N",
+            rich_help_panel=ONLY_BUILT_IN,
+        ),
+    ] = 0,
+    system: SystemOption = None,
+    store: StoreOption = STORE,
+) -> None:
+    """Run a stored run again.
+
+    A deterministic or simulated run is repeated exactly, and the two journals are compared. Any
+    other run is repeated with the same calls and faults, but with new timing.
+
+    With --until, a deterministic run stops, and leaves the nodes' files of that instant.
+
+    A simulated run goes on differently from there, once for each seed: with the same planned
+    faults, but other calls, delays, losses, elections and fault targets. That shows how close a
+    valid run came to failing.
+    """
+    from hearsay.cli.running.deterministic import look_inside, replay_exactly
+    from hearsay.cli.running.run import replay_live
+    from hearsay.planning.system_file import code_from
+    from hearsay.runs.project import in_project
+    from hearsay.runs.store import RunStore
+
+    arguments, first = tuple(sys.argv[1:]), RunStore(store).find(run)
+    first = in_project(first, code_from(system, first), repeats=True)
+    record = first.read_record()
+    is_exact = record.options.deterministic and not simulated
+    if is_exact and then is not None:
+        raise BadOption("--then", "a deterministic run has one future; vary --machine seed=N")
+    if command is not None and (until is None or not is_exact):
+        raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
+    if is_exact and until is not None:
+        raise typer.Exit(look_inside(first, store, until, command or ""))
+    if is_exact:
+        raise typer.Exit(replay_exactly(first, store))
+    if until is not None or then is not None:
+        try_futures = resolve_name(SYSTEMS[BUILT_IN].futures)
+        raise typer.Exit(try_futures(first, store, arguments, until=until, then=then, jobs=jobs))
+    if not simulated and not record.is_simulated:
+        raise typer.Exit(replay_live(first, store).exit_code)
+    replay_simulated = resolve_name(SYSTEMS[BUILT_IN].replay)
+    raise typer.Exit(replay_simulated(first, store, arguments, is_asked=simulated))
