@@ -6,53 +6,24 @@ by option name.  A number whose option is not listed must be finite and have at 
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.durations import parse_duration, whole_duration
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import did_you_mean
 from hearsay.histories.quantities import by_number
+from hearsay.runs.option_types import NODES_MAX, AllowedRange
 
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000
 
-NODES_MAX: Final = 50
 
 _NAMES_MAX: Final = 20
 _DAY_S: Final = 24 * 3600
 _INTEGER_MAX: Final = 2**63 - 1
 _SEEDS: Final = re.compile(r"(\d{1,100})(?:\.\.(\d{1,100}))?")
-
-
-@dataclass(frozen=True, slots=True)
-class AllowedRange:
-    """The allowed range of a number: ``least`` to ``most``, both included.
-
-    ``above`` excludes ``least`` itself.  ``unit`` follows the number in messages.
-    """
-
-    least: float
-    most: float
-    unit: str = ""
-    above: bool = False
-
-    def problem(self, value: int | float) -> str | None:
-        """Return what is wrong with ``value``, or ``None``."""
-        if not isinstance(value, int) and not math.isfinite(value):
-            return f"{value} is not a finite number"
-        shown = str(value) if isinstance(value, int) else f"{value:g}"
-        if self.least <= value <= self.most and not (self.above and value == self.least):
-            return None
-        if self.most <= NODES_MAX:
-            return f"{shown} is not between {self.least:g} and {self.most:g}"
-        if value > self.least:
-            return f"{shown} is more than {self.most:,}{self.unit}"
-        rule = "more than" if self.above else "at least"
-        return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
 
 
 LIMITS: Final[Mapping[str, AllowedRange]] = {

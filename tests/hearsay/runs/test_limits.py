@@ -11,7 +11,8 @@ import typer
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
-from hearsay.runs.limits import SEEDS_MAX, AllowedRange, check_number, seeds_of
+from hearsay.runs.limits import SEEDS_MAX, check_number, seeds_of
+from hearsay.runs.option_types import AllowedRange
 
 WHOLE: tuple[Any, ...] = (int, int | None)
 NUMBERS: tuple[Any, ...] = (*WHOLE, float, float | None)
