@@ -10,37 +10,32 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from hearsay.base.durations import parse_duration, whole_duration
+from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import did_you_mean
 from hearsay.histories.quantities import by_number
-from hearsay.runs.option_types import NODES_MAX, AllowedRange
+from hearsay.runs.option_types import DAY_S, AllowedRange
+from hearsay.runs.options import OPTIONS
 
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000
 
 
 _NAMES_MAX: Final = 20
-_DAY_S: Final = 24 * 3600
 _INTEGER_MAX: Final = 2**63 - 1
 _SEEDS: Final = re.compile(r"(\d{1,100})(?:\.\.(\d{1,100}))?")
 
 
 LIMITS: Final[Mapping[str, AllowedRange]] = {
-    "nodes": AllowedRange(1, NODES_MAX),
-    "at-once": AllowedRange(1, 9),
-    "concurrency": AllowedRange(1, 1_000),
-    "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),
-    "failover-time": AllowedRange(0, _DAY_S, " seconds", above=True),
-    "rate": AllowedRange(0, 1_000_000, " operations a second", above=True),
-    "timeout": AllowedRange(1, _DAY_S * 1_000, " ms"),
+    **{name: option.allowed for name, option in OPTIONS.items() if option.allowed is not None},
+    # The rest are options of single commands, and no part of ``RunOptions``.
     "repeat": AllowedRange(1, 1_000_000),
     "jobs": AllowedRange(0, 1_000),
     "failures": AllowedRange(1, SEEDS_MAX),
     "runs": AllowedRange(1, SEEDS_MAX),
-    "until": AllowedRange(0, 7 * _DAY_S, " seconds"),
-    "budget": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
-    "staleness-max": AllowedRange(0, 365 * _DAY_S, " seconds"),
+    "until": AllowedRange(0, 7 * DAY_S, " seconds"),
+    "budget": AllowedRange(0, 365 * DAY_S, " seconds", above=True),
+    "staleness-max": AllowedRange(0, 365 * DAY_S, " seconds"),
     "within": AllowedRange(0, _INTEGER_MAX, " ms"),
     "first": AllowedRange(0, _INTEGER_MAX),
     "limit": AllowedRange(0, _INTEGER_MAX),
@@ -66,8 +61,6 @@ def read_duration(name: str, value: object) -> float:
         BadInput: It is no duration, or not one that the option can hold.
     """
     try:
-        if name == "timeout":
-            return whole_duration(value, "ms")
         return parse_duration(value, "ms" if name == "within" else "s")
     except BadInput as error:
         raise BadOption(f"--{name}", str(error)) from error

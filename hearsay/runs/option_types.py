@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import math
+import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
+
+import msgspec
+
+from hearsay.base.durations import parse_duration, whole_duration
+from hearsay.base.errors import BadInput, BadOption
 
 NODES_MAX: Final = 50
+DAY_S: Final = 24 * 3600
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,3 +42,101 @@ class AllowedRange:
             return f"{shown} is more than {self.most:,}{self.unit}"
         rule = "more than" if self.above else "at least"
         return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
+
+
+@dataclass(frozen=True, slots=True)
+class OptionParser:
+    """Converts what users give for an option to the value of its field.
+
+    Attributes:
+        typed_as: The type in which users give the option, such as ``str`` for a list of faults.
+        parse: Takes the option's flag, its value, and the other given options by their fields.
+            It raises ``BadInput``, naming the flag.
+    """
+
+    typed_as: Any
+    parse: Callable[[str, Any, Mapping[str, Any]], Any]
+
+
+def convert_value(flag: str, value: object, field_type: Any) -> Any:
+    """Return ``value`` as a ``field_type``; raise ``BadOption`` if it has another type."""
+    try:
+        return msgspec.convert(value, field_type)
+    except msgspec.ValidationError as error:
+        raise BadOption(flag, str(error)) from error
+
+
+def _seconds(flag: str, value: object, _others: object) -> float:
+    try:
+        return parse_duration(value, "s")
+    except BadInput as error:
+        raise BadOption(flag, str(error)) from error
+
+
+def _milliseconds(flag: str, value: object, _others: object) -> int:
+    try:
+        return whole_duration(value, "ms")
+    except BadInput as error:
+        raise BadOption(flag, str(error)) from error
+
+
+def _count_clients(flag: str, value: object, others: Mapping[str, Any]) -> Any:
+    """Parse a number of clients, "8", or a number for each of the nodes, "2n"."""
+    if not isinstance(value, str):
+        return convert_value(flag, value, int)
+    if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", value)) is None:
+        raise BadOption(flag, f"{value!r} is neither a whole number nor one per node, as 2n")
+    if not found[2]:
+        return int(found[1])
+    if not isinstance(nodes := others.get("nodes"), int):
+        raise BadOption(flag, f"{value} needs the number of nodes; add --nodes")
+    return int(found[1]) * nodes
+
+
+def _kinds(flag: str, value: object, _others: object) -> Any:
+    """Parse a comma-separated list of fault kinds; "none" gives an empty tuple.
+
+    Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
+    off all faults.
+    """
+    if not isinstance(value, str):
+        return convert_value(flag, value, tuple[str, ...])
+    kinds = [kind.replace("_", "-") for part in value.split(",") if (kind := part.strip())]
+    if not kinds:
+        raise BadOption(flag, "the list is empty; name kinds of faults, or say 'none'")
+    if kinds == ["none"]:
+        return ()
+    if "none" in kinds:
+        raise BadOption(flag, f"'none' cannot be combined with faults, as in {value!r}")
+    return tuple(kinds)
+
+
+def _assignments(flag: str, value: Any, _others: object) -> list[str]:
+    """Return a mapping, one text or several texts as a list of "NAME=VALUE" texts."""
+    if isinstance(value, Mapping):
+        return [f"{name}={setting}" for name, setting in value.items()]
+    texts = list(value) if isinstance(value, list | tuple) else [value]
+    if not all(isinstance(text, str) for text in texts):
+        raise BadOption(flag, f"{value!r} is not of the form NAME=VALUE")
+    return texts
+
+
+def _named_values(flag: str, value: object, others: object) -> dict[str, str]:
+    """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
+    settings: dict[str, str] = {}
+    for text in _assignments(flag, value, others):
+        name, equals, setting = text.partition("=")
+        if not equals:
+            raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
+        if name in settings:
+            raise BadInput(f"{flag} {name}: it is given twice")
+        settings[name] = setting
+    return settings
+
+
+SECONDS: Final = OptionParser(float | str, _seconds)
+MILLISECONDS: Final = OptionParser(float | str, _milliseconds)
+CLIENT_COUNT: Final = OptionParser(int | str, _count_clients)
+FAULT_LIST: Final = OptionParser(str, _kinds)
+ASSIGNMENTS: Final = OptionParser(list[str], _assignments)
+NAMED_VALUES: Final = OptionParser(list[str], _named_values)

@@ -16,6 +16,19 @@ import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.base.seeds import derive
+from hearsay.runs.option_types import (
+    ASSIGNMENTS,
+    CLIENT_COUNT,
+    DAY_S,
+    FAULT_LIST,
+    MILLISECONDS,
+    NAMED_VALUES,
+    NODES_MAX,
+    SECONDS,
+    AllowedRange,
+    OptionParser,
+    convert_value,
+)
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
 
@@ -39,7 +52,7 @@ For a missing option, a live run uses the default, and a simulated run draws a v
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunOption:
-    """The name and description of an option, as users see them.
+    """The declaration of an option: its name, its description, and the values that it takes.
 
     Attributes:
         help: One sentence for ``--help``.
@@ -50,6 +63,8 @@ class RunOption:
         unit: Printed after the value in HTML pages.
         metavar: Stands for the value in ``--help``; by default the name does.
         only_live: True if simulated runs lack the option.
+        parser: Converts what users give; without one, they must give the type of the field.
+        allowed: The range of a number.
         field, type, default: The name, type and default of its field in ``RunOptions``.
     """
 
@@ -60,6 +75,8 @@ class RunOption:
     unit: str = ""
     metavar: str | None = None
     only_live: bool = False
+    parser: OptionParser | None = None
+    allowed: AllowedRange | None = None
     field: str = ""
     type: Any = None
     default: Any = None
@@ -77,16 +94,13 @@ class RunOption:
     @property
     def typed_as(self) -> Any:
         """Return the type in which users give the option, such as ``str`` for a list of faults."""
-        return {
-            "faults": str,
-            "concurrency": int | str,
-            "time_s": float | str,
-            "failover_time_s": float | str,
-            "operation_timeout_ms": float | str,
-            "workload_options": list[str],
-            "settings": list[str],
-            "machine": list[str],
-        }.get(self.field, self.type)
+        return self.type if self.parser is None else self.parser.typed_as
+
+    def parse(self, value: object, others: GivenOptions) -> Any:
+        """Convert a value that the user gave beside ``others``; raise ``BadInput`` if wrong."""
+        if self.parser is None:
+            return convert_value(f"--{self.name}", value, self.type)
+        return self.parser.parse(f"--{self.name}", value, others)
 
     def format_value(self, value: Any) -> str:
         """Return ``value`` as people would type it."""
@@ -134,6 +148,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             metavar="NAME=VALUE",
             only_live=True,
             group=SYSTEM,
+            parser=NAMED_VALUES,
         ),
     ] = {}
     network: Annotated[
@@ -158,7 +173,13 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         ),
     ] = None
     nodes: Annotated[
-        int, RunOption(help="Number of nodes, 1 to 50.", group=SYSTEM, metavar="N")
+        int,
+        RunOption(
+            help="Number of nodes, 1 to 50.",
+            group=SYSTEM,
+            metavar="N",
+            allowed=AllowedRange(1, NODES_MAX),
+        ),
     ] = 3
     faults: Annotated[
         tuple[str, ...],
@@ -167,6 +188,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             "('hearsay list faults' lists them), or all, or none.",
             metavar="KIND,...",
             group=FAULTS,
+            parser=FAULT_LIST,
         ),
     ] = ("partition", "kill", "pause")
     at_once: Annotated[
@@ -175,6 +197,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             help="Largest number of faults at the same time. [default: 1, or 3 with --faults all]",
             group=FAULTS,
             metavar="N",
+            allowed=AllowedRange(1, 9),
         ),
     ] = None
     at_events: Annotated[
@@ -206,6 +229,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             metavar=DURATION,
             only_live=True,
             group=FAULTS,
+            parser=SECONDS,
+            allowed=AllowedRange(0, DAY_S, " seconds", above=True),
         ),
     ] = None
     schedule: Annotated[
@@ -224,6 +249,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             name="time",
             unit=" s",
             metavar=DURATION,
+            parser=SECONDS,
+            allowed=AllowedRange(0, 7 * DAY_S, " seconds", above=True),
         ),
     ] = 30.0
     concurrency: Annotated[
@@ -233,6 +260,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             "node has at least one.",
             metavar="N[n]",
             group=CLIENTS,
+            parser=CLIENT_COUNT,
+            allowed=AllowedRange(1, 1_000),
         ),
     ] = 10
     rate_hz: Annotated[
@@ -243,6 +272,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             unit=" operations a second",
             group=CLIENTS,
             metavar="N",
+            allowed=AllowedRange(0, 1_000_000, " operations a second", above=True),
         ),
     ] = 100.0
     operation_timeout_ms: Annotated[
@@ -253,6 +283,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             unit=" ms",
             group=CLIENTS,
             metavar=DURATION,
+            parser=MILLISECONDS,
+            allowed=AllowedRange(1, DAY_S * 1_000, " ms"),
         ),
     ] = 1000
     reads: Annotated[
@@ -273,6 +305,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             plural="options",
             metavar="NAME=VALUE",
             group=CLIENTS,
+            parser=ASSIGNMENTS,
         ),
     ] = msgspec.field(default={}, name="options")
     bug: Annotated[
@@ -301,6 +334,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             "sync-us, stall-every, stall-us or memory-mb. Can be given several times.",
             metavar="NAME=VALUE",
             only_live=True,
+            parser=NAMED_VALUES,
         ),
     ] = {}
     inspector: str = ""

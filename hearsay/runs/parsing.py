@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from types import NoneType
 from typing import Any, Final, get_args
-
-import msgspec
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import names_code
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.metrics import MSGS_PER_OP
 from hearsay.machine.settings import machine_settings
-from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug, read_duration
-from hearsay.runs.options import DURATION, OPTIONS, RunOption, RunOptions
+from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug
+from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
 from hearsay.runs.workload_file import (
     absolute,
@@ -64,11 +61,11 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         given["workload_place"] = absolute(chosen)
         chosen = load_workload(given["workload_place"], settings_in(typed))
         given["workload"] = chosen.name
-    if isinstance(given.get("concurrency"), str):
-        given["concurrency"] = _count_clients(given["concurrency"], given.get("nodes"))
     for option in OPTIONS.values():
         if option.field in given:
-            given[option.field] = _value(option, given[option.field], chosen)
+            given[option.field] = option.parse(given[option.field], given)
+    if "workload_options" in given:  # Only the workload knows the types of its options.
+        given["workload_options"] = settings_of(chosen, given["workload_options"])
     if preset:
         given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
@@ -76,69 +73,7 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
 
 def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings of the system among options as ``read_options`` takes them."""
-    settings: dict[str, str] = _value(OPTIONS["set"], typed.get("set") or (), None)
-    return settings
-
-
-def _value(option: RunOption, value: Any, chosen: str | Workload | None) -> Any:
-    if option.field in ("workload_options", "settings", "machine"):
-        if isinstance(value, Mapping):
-            value = [f"{name}={setting}" for name, setting in value.items()]
-        texts = value if isinstance(value, list | tuple) else [value]
-        if not all(isinstance(text, str) for text in texts):
-            raise BadOption(f"--{option.name}", f"{value!r} is not of the form NAME=VALUE")
-        if option.field != "workload_options":
-            return _named_values(f"--{option.name}", texts)
-        return settings_of(chosen, texts)
-    if option.field == "faults" and isinstance(value, str):
-        value = _kinds(value)
-    if option.metavar == DURATION:
-        return read_duration(option.name, value)
-    try:
-        return msgspec.convert(value, option.type)
-    except msgspec.ValidationError as error:
-        raise BadOption(f"--{option.name}", str(error)) from error
-
-
-def _count_clients(text: str, nodes: object) -> int:
-    """Parse a number of clients, "8", or a number for each of the ``nodes``, "2n"."""
-    if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", text)) is None:
-        raise BadOption(
-            "--concurrency", f"{text!r} is neither a whole number nor one per node, as 2n"
-        )
-    if not found[2]:
-        return int(found[1])
-    if not isinstance(nodes, int):
-        raise BadOption("--concurrency", f"{text} needs the number of nodes; add --nodes")
-    return int(found[1]) * nodes
-
-
-def _kinds(text: str) -> list[str]:
-    """Parse a comma-separated list of fault kinds; "none" gives an empty list.
-
-    Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
-    off all faults.
-    """
-    kinds = [kind.replace("_", "-") for part in text.split(",") if (kind := part.strip())]
-    if not kinds:
-        raise BadOption("--faults", "the list is empty; name kinds of faults, or say 'none'")
-    if kinds == ["none"]:
-        return []
-    if "none" in kinds:
-        raise BadOption("--faults", f"'none' cannot be combined with faults, as in {text!r}")
-    return kinds
-
-
-def _named_values(flag: str, texts: Iterable[str]) -> dict[str, str]:
-    """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
-    settings: dict[str, str] = {}
-    for text in texts:
-        name, equals, value = text.partition("=")
-        if not equals:
-            raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
-        if name in settings:
-            raise BadInput(f"{flag} {name}: it is given twice")
-        settings[name] = value
+    settings: dict[str, str] = OPTIONS["set"].parse(typed.get("set") or (), {})
     return settings
 
 

@@ -14,7 +14,8 @@ from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import app
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.planning.resolve import live_options
-from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.option_types import SECONDS
+from hearsay.runs.options import OPTIONS, RunOption, RunOptions
 from hearsay.runs.parsing import check_options, read_options
 from hearsay.runs.workload_file import clients_of, workload_of
 from hearsay.workloads.catalogue import WORKLOADS
@@ -65,6 +66,13 @@ def test_commands_and_campaigns_take_the_same_options() -> None:
     assert {one.name for one in commands["run"].params} >= TYPED
     assert drawn <= {one.name for one in commands["simulate"].params}
     assert {*TYPED} - {"seed"} <= {*Matrix.__struct_fields__}
+
+
+def test_a_new_option_is_parsed_as_it_declares() -> None:
+    calm = RunOption(help="", name="calm", parser=SECONDS)
+    assert (calm.typed_as, calm.parse("4s", {})) == (float | str, 4)
+    with pytest.raises(BadInput, match="--calm"):
+        calm.parse("soon", {})
 
 
 class Bursting(GossipRaft):
