@@ -36,7 +36,7 @@ from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.planning.faults import fault_kinds, node_names
-from hearsay.planning.system_file import load_catalogue
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.system import System
@@ -75,8 +75,8 @@ def schedules(
         chosen = RunOptions(**{"seed": 0, **simulated_options_of(system, options)})
         catalogue = resolve_name(SYSTEMS[BUILT_IN].simulated_faults)
     else:
-        chosen = live_options_of(system, options)
-        catalogue = load_catalogue(chosen)
+        spec = resolve(live_options_of(system, options))
+        chosen, catalogue = spec.options, spec.catalogue
     kinds = fault_kinds(chosen, catalogue)
     try:
         forms = {kind: catalogue.forms(kind, node_names(chosen)) for kind in kinds}

@@ -38,8 +38,8 @@ from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in, why_unknown, with_variants
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.defaults import with_defaults
-from hearsay.planning.faults import node_names, plan_faults
-from hearsay.planning.resolve import prepare
+from hearsay.planning.faults import node_names
+from hearsay.planning.resolve import require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import read_options, settings_in
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -67,8 +67,9 @@ _STICKY: Final = ("sequential", "session", "causal", "monotonic", "pram", "read-
 
 def prepare_task(task: Task) -> tuple[System, RunOptions]:
     """Return the system and the options of a live run; raise ``BadInput`` if an option is wrong."""
-    options = task.options()
-    system, options = prepare(options, schedule := plan_faults(options))
+    spec = resolve(task.options())
+    require_environment(spec)
+    system, options, schedule = spec.system, spec.options, spec.schedule
     is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
     if is_random and not system.files.tolerated:
         raise BadOption(

@@ -10,8 +10,9 @@ from msgspec import Struct
 
 from hearsay.campaign.sampling import SETTING
 from hearsay.planning.defaults import command_for
+from hearsay.planning.faults import apply_schedule
 from hearsay.planning.resolve import live_options
-from hearsay.planning.system_file import load_system
+from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions, as_arguments, spell_options
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
@@ -94,14 +95,17 @@ class Task(Struct, frozen=True, kw_only=True):
         return " ".join((self.system_name, *chosen))
 
     def options(self) -> RunOptions:
-        """Return the options of a live run; raise ``BadInput`` if an option is wrong."""
+        """Return the options of a live run; raise ``BadInput`` if its schedule file is wrong."""
         assert self.live, self
-        return live_options(self.seed, self.given)
+        options = live_options(self.seed, self.given)
+        if options.schedule is None:
+            return options
+        return apply_schedule(options, load_catalogue(options))
 
     def command(self) -> str:
         """Return the command line that makes this run outside the campaign."""
         if self.live:
-            return command_for(self.options())
+            return command_for(self.options(), self.system())
         seeds = f"{self.seed}..{self.seed}"
         words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
         return shlex.join(words if self.explore == RANDOM else (*words, "--explore", self.explore))

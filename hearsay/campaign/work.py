@@ -44,6 +44,7 @@ from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.library.shrink import shrink_live
+from hearsay.planning.resolve import resolve
 from hearsay.report.text import failure_lines
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
@@ -154,15 +155,15 @@ class _Unattended(RunWatcher):
 def _do(place: WorkerSettings, task: Task, seconds_left: float | None = None) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
-        store, options = _store(place), task.options()
+        store, spec = _store(place), resolve(task.options())
         limit_s = max(place.budget.task_seconds - _ENDING_S, place.budget.task_seconds / 2)
         if seconds_left is not None:
-            planned_s = task.expected_seconds + (options.failover_time_s or 0)
-            overtime_s = min(recovery_timeout_s(task.system()), OVERTIME_MAX_S)
+            planned_s = task.expected_seconds + (spec.options.failover_time_s or 0)
+            overtime_s = min(recovery_timeout_s(spec.system), OVERTIME_MAX_S)
             limit_s = min(limit_s, max(seconds_left, planned_s) + overtime_s)
         with _interrupting_after(limit_s):
             done = make_run(
-                store, options, _Unattended(), check_seconds=seconds, campaign=place.campaign
+                store, spec, _Unattended(), check_seconds=seconds, campaign=place.campaign
             )
         if done and not keep and done.directory is not None:
             store.forget(done.directory)

@@ -42,6 +42,7 @@ from hearsay.runs.project import in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.workload_file import workload_of
+from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
 
 
@@ -50,6 +51,7 @@ class Analysis:
     """Everything that is known of a judged run; all times are on the clock of its journal.
 
     Attributes:
+        workload, checkers: Those of the run; ``None`` and empty if the workload was left out.
         events: The journal.
         history: The operations and faults in it.
         verdicts: One for each checker, by name, in the order in which they are shown.
@@ -63,6 +65,8 @@ class Analysis:
     """
 
     record: RunRecord
+    workload: Workload | None
+    checkers: tuple[Checker, ...]
     events: tuple[Event, ...]
     history: History
     verdicts: Mapping[str, Verdict]
@@ -90,8 +94,8 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     run = in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
     try:
-        checkers = checkers_of(record.options) if with_workload else ()
         chosen = workload_of(record.options) if with_workload else None
+        checkers = () if chosen is None else checkers_of(record.options, chosen)
     except BadInput as error:
         other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
         hint = other if record.options.workload_place else ""
@@ -147,6 +151,8 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(
         record=record,
+        workload=chosen,
+        checkers=checkers,
         events=journal.events,
         history=history,
         verdicts=verdicts,

@@ -23,7 +23,7 @@ from hearsay.judging.check_spec import (
     unless_default,
 )
 from hearsay.runs.options import RunOptions
-from hearsay.runs.workload_file import workload_of
+from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import all_checkers
 
 _SERIAL: Final[Mapping[str, str]] = {
@@ -40,11 +40,11 @@ _SINGLE: Final[Mapping[str, str]] = {
 """Maps an isolation level to what it guarantees for single objects, such as linearizability."""
 
 
-def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
+def checkers_of(options: RunOptions, workload: Workload) -> tuple[Checker, ...]:
     """Return the checkers of a run's workload, set to check the guarantee that its options name.
 
     Raises:
-        BadInput: There is no such workload, condition or model, or they do not fit together.
+        BadInput: There is no such condition or model, or it does not fit the workload.
     """
     asked = CheckOptions(consistency_models=unless_default(options.consistency_model))
     if options.consistency_model == Condition.BOUNDED_STALENESS.value:
@@ -54,14 +54,14 @@ def checkers_of(options: RunOptions) -> tuple[Checker, ...]:
             " check the run's journal afterwards with 'hearsay check FILE --consistency-model"
             " bounded-staleness --staleness-max SECONDS'",
         )
-    checkers = all_checkers(workload_of(options))
+    checkers = all_checkers(workload)
     if asked == NOTHING_ASKED:
         return checkers
     known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
     return as_asked(options.workload, checkers, asked, known)
 
 
-def with_promise(options: RunOptions, promise: str) -> RunOptions:
+def with_promise(options: RunOptions, workload: Workload, promise: str) -> RunOptions:
     """Return ``options`` with the consistency model that the system promises.
 
     Options that the user has set overrule the promise.
@@ -88,7 +88,7 @@ def with_promise(options: RunOptions, promise: str) -> RunOptions:
                 f"your system promises {promise!r}, which is not a known guarantee;"
                 f" use one of {known}",
             ) from None
-    for checker in all_checkers(workload_of(options)):
+    for checker in all_checkers(workload):
         match checker:
             case TransactionChecker(models=models):
                 wanted = _SERIAL.get(promise) or model

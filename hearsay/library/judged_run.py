@@ -17,7 +17,6 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
-from hearsay.judging.asked import checkers_of
 from hearsay.library.judgement import Judgement
 from hearsay.report.text import reason_lines
 from hearsay.report.writing import Stored, store_verdict
@@ -113,7 +112,7 @@ def judge_run(
     stored = store_verdict(store, run, analysis) if writes else Stored(analysis=analysis)
     return JudgedRun(
         verdicts=stored.analysis.verdicts,
-        history=restore_calls(analysis.history, workload_of(analysis.record.options)),
+        history=restore_calls(analysis.history, analysis.workload),
         metrics=analysis.metrics,
         events=analysis.events,
         warnings=analysis.warnings,
@@ -124,7 +123,7 @@ def judge_run(
         directory=run,
         impact=analysis.impact,
         unsaved=stored.unsaved,
-        _checkers=checkers_of(analysis.record.options),
+        _checkers=analysis.checkers,
     )
 
 

@@ -31,9 +31,8 @@ from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_fits
-from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.faults import fitting_schedule, node_names
-from hearsay.planning.resolve import prepare
+from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import repository
 from hearsay.runs.store import RunDirectory, RunStore
@@ -48,7 +47,7 @@ from hearsay.shrinking.search import (
     symptom_of,
     wanted_anomalies,
 )
-from hearsay.system_under_test.system import System, overrides
+from hearsay.system_under_test.system import overrides
 
 SECONDS: Final = 1500.0
 """The default budget, in seconds on the clock."""
@@ -129,13 +128,14 @@ def shrink_live(
     """
     verdicts = stored_verdicts(run)
     anomaly = wanted_anomalies(run, verdicts, anomaly)[0]
-    system, options, original = _original(run)
+    spec, original = _original(run)
+    options = spec.options
     symptom = symptom_of(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
     seed = machine_settings(options.machine, options.seed).seed if options.deterministic else None
-    search = LiveSearch(original, symptom, partial(_is_possible, system, options, original), seed)
+    search = LiveSearch(original, symptom, partial(_is_possible, spec, original), seed)
     jobs = jobs or (cores() if options.deterministic else default_jobs())
-    if overrides(system, "address"):
+    if overrides(spec.system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
     state = ShrinkResult(
         anomaly=anomaly,
@@ -171,19 +171,20 @@ def portable_test(run: RunDirectory, anomaly: str, tally: TrialCounts, top: Path
     Raises:
         BadInput: The run cannot be read, or its system can no longer be loaded.
     """
-    _, options, candidate = _original(run)
-    return pytest_file(options_of(options, candidate), candidate, anomaly, tally, top, stays=False)
+    spec, candidate = _original(run)
+    options = options_of(spec.options, candidate)
+    return pytest_file(options, candidate, anomaly, tally, top, stays=False)
 
 
-def _original(run: RunDirectory) -> tuple[System, RunOptions, Candidate]:
-    """Return the system and the options of a stored run, and the candidate that repeats it."""
+def _original(run: RunDirectory) -> tuple[RunSpec, Candidate]:
+    """Return a stored run, resolved, and the candidate that repeats it."""
     record = run.read_record()
     options = structs.replace(record.options, system=record.system_place or record.options.system)
     schedule = fitting_schedule(run, options)
-    system, options = prepare(options, schedule)
+    spec = resolve(options, schedule)
+    require_environment(spec)
     return (
-        system,
-        options,
+        spec,
         Candidate(
             steps=schedule.steps[:-1],
             time_ns=max(round(options.time_s * 1e9), schedule.steps[-1].at_ns),
@@ -314,7 +315,7 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
     store = RunStore(scratch / str(trial.number))
     try:
         # Not with ``stop_on_violation``: its checks hold up the run, and so change the faults.
-        made = make_run(store, options, _Unattended(), schedule=trial.candidate.schedule)
+        made = make_run(store, resolve(options, trial.candidate.schedule), _Unattended())
     except (HearsayError, HistoryError, OSError) as error:
         outcome = _Outcome(trouble=str(error))
     else:
@@ -341,13 +342,12 @@ def _lost(trial: LiveTrial, ended: WorkerEnded) -> _Outcome:
     return _Outcome(trouble=f"trial {trial.number}: {ended.how}")
 
 
-def _is_possible(
-    system: System, options: RunOptions, original: Candidate, candidate: Candidate
-) -> bool:
+def _is_possible(spec: RunSpec, original: Candidate, candidate: Candidate) -> bool:
     """Return whether the system declares the size and the faults that ``original`` did not have.
 
     Beyond its guarantee a system may show the same symptom, but for another reason.
     """
+    system = spec.system
     sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
     is_fixed = system.roles or overrides(system, "address")
     if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
@@ -356,8 +356,8 @@ def _is_possible(
     if not all(map(system.campaign.allows, new - old)):
         return False
     try:
-        check_fits(candidate.schedule, node_names(options_of(options, candidate)))
-        catalogue_of(system).check(candidate.schedule)
+        check_fits(candidate.schedule, node_names(options_of(spec.options, candidate)))
+        spec.catalogue.check(candidate.schedule)
     except MalformedSchedule:
         return False
     return True

@@ -20,7 +20,7 @@ from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.files import digest_of, read_json, replace_file, writing
-from hearsay.base.loading import load, names_code
+from hearsay.base.loading import names_code
 from hearsay.base.names import MS, Nanos
 from hearsay.base.seeds import derive
 from hearsay.base.wall_clock import RunClock
@@ -37,7 +37,7 @@ from hearsay.machine.machine import Inheritance, MachineJob, await_start, call_i
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
-from hearsay.planning.resolve import prepare
+from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import move_of
 from hearsay.runs.store import RunDirectory
@@ -120,26 +120,26 @@ def read_machine(run: RunDirectory) -> MachineRecord:
 
 
 def run_deterministic(
+    spec: RunSpec,
     run: RunDirectory,
-    schedule: Schedule,
     clock: VirtualClock,
     watcher: Watcher,
     *,
     stop_on_violation: bool = False,
     original: MachineRecord | None = None,
 ) -> Incomplete | None:
-    """Do what ``run_live`` does, for the options in the record of ``run``.
+    """Do what ``run_live`` does, in a machine, which resolves the stored options again.
 
     A replay names its ``original``.  Further errors are those of ``call_inside``.
     """
     stop_on_violation = original.stop_on_violation if original else stop_on_violation
-    job = _job(_asked(run, schedule, stop_on_violation=stop_on_violation), run, original)
+    job = _job(_asked(run, spec.schedule, stop_on_violation=stop_on_violation), run, original)
     listeners: dict[str, Callable[[Any], None]] = {
         "news": partial(pass_on, watcher),
         "time": clock.set,
     }
     if original is None:  # A replay has the original's environment, and not this one.
-        listeners["attributes"] = partial(_require_same, _attributes(run.read_record().options))
+        listeners["attributes"] = partial(_require_same, _attributes(spec))
     done = call_inside(job, run.path, listeners)
     with writing(run.path):
         record = MachineRecord(
@@ -147,7 +147,7 @@ def run_deterministic(
             journal=digest_of(run.journal),
             settings=job.settings,
             inheritance=job.inheritance,
-            plan=schedule,
+            plan=spec.schedule,
             stop_on_violation=stop_on_violation,
             interrupt_ns=None if done.interrupt_ns == FOREVER else done.interrupt_ns,
             files=done.files,
@@ -206,16 +206,15 @@ def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Ma
     )
 
 
-def _attributes(options: RunOptions) -> dict[str, str]:
+def _attributes(spec: RunSpec) -> dict[str, str]:
     """Describe the user's system and workload, but for what the options set on them."""
-    described = {}
-    for place, base, given in (
-        (options.system, System, options.settings),
-        (options.workload, Workload, options.workload_options),
+    options, described = spec.options, {}
+    for place, owner, base, given in (
+        (options.system, spec.system, System, options.settings),
+        (options.workload, spec.workload, Workload, options.workload_options),
     ):
         if not names_code(place):
             continue
-        owner: object = load(place, base, "--deterministic")
         carried = {it.attribute for it in options_of(owner, base) if it.name in given}
         for name in set(dir(owner)) - carried:
             is_computed = isinstance(getattr(type(owner), name, None), property | cached_property)
@@ -297,8 +296,9 @@ class _Looked(Exception):
 def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
     asked = msgspec.json.decode(argument, type=_Asked)
     schedule = schedules.decode(asked.schedule.encode())
-    system, options = prepare(asked.options, schedule)
-    tell("attributes", _attributes(options))
+    spec = resolve(asked.options, schedule)
+    require_environment(spec)
+    tell("attributes", _attributes(spec))
     run, clock = RunDirectory(INSIDE), RunClock()
     clock.began_at = START_NS
     run.nodes.mkdir()
@@ -311,8 +311,9 @@ def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
 
     live = partial(
         run_live,
-        *(options, run, schedule, clock),
-        system=system,
+        spec,
+        run,
+        clock,
         stop_on_violation=asked.stop_on_violation,
         rest_s=asked.rest_s,
         on_begin=on_begin,
@@ -320,7 +321,7 @@ def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
     watcher = Reporter(partial(tell, "news"))
     await_start()
     try:
-        if system.network == "hosts":
+        if spec.system.network == "hosts":
             return run_isolated(live, watcher, run.path)
         return run_in_loop(live(watcher))
     except _Looked as looked:

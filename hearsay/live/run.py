@@ -42,7 +42,6 @@ from hearsay.histories.cluster.event import (
     Up,
 )
 from hearsay.histories.journal import JournalWriter, append_poll, decode_event, encode_event
-from hearsay.judging.asked import checkers_of
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
@@ -51,10 +50,11 @@ from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.driver_setup import as_used, driver_of, opening_of
 from hearsay.planning.faults import left_out
+from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import on_network
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory, seal
-from hearsay.runs.workload_file import clients_of, workload_of
+from hearsay.runs.workload_file import clients_of
 from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.hosts.isolation import Tell, isolated
 from hearsay.system_under_test.processes import linux
@@ -74,13 +74,11 @@ class Incomplete:
 
 
 async def run_live(
-    options: RunOptions,
+    spec: RunSpec,
     run: RunDirectory,
-    schedule: Schedule,
     clock: RunClock,
     watcher: Watcher,
     *,
-    system: System,
     stop_on_violation: bool = False,
     rest_s: float = 0,
     on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
@@ -90,7 +88,6 @@ async def run_live(
     On SIGINT or SIGTERM the faults are healed, the nodes are stopped, and the records are kept.
 
     Args:
-        system: The system that ``options`` names, as ``prepare`` returns it.
         stop_on_violation: If true, end the run as soon as a violation is certain.
         rest_s: How long the nodes are left alone after their start.
         on_begin: Called when the nodes are ready, before the first call.
@@ -99,16 +96,16 @@ async def run_live(
         The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
 
     Raises:
-        BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
-            the system sends what proxies cannot carry.
+        BadInput: The workload does not support ``stop_on_violation``, or the system sends what
+            proxies cannot carry.
         UserCodeFailed: The user's code is wrong, and there are no answers to judge.
         EnvironmentFailure: A process or port was not available, the system did not settle before
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
-    system = _for_run(system, options)
-    chosen = workload_of(options)
-    monitor = monitor_for(chosen.name, checkers_of(options)) if stop_on_violation else None
+    options, chosen, schedule = spec.options, spec.workload, spec.schedule
+    system = _for_run(spec.system, options)
+    monitor = monitor_for(chosen.name, spec.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
     driver = driver_of(
         options,
@@ -130,7 +127,8 @@ async def run_live(
             JournalWriter(run.journal, opening_of(options, schedule)) as journal,
             LoopErrors() as errors,
         ):
-            journal.write(*(Note(time=Nanos(0), text=line) for line in left_out(options)))
+            notes = left_out(options, spec.catalogue)
+            journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
             async with AsyncExitStack() as stopping, errors.cancelling():
                 observer = Observer(running, run.observations, clock.now)
                 await stopping.enter_async_context(observer.watching_nodes())

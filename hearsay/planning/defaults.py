@@ -52,14 +52,13 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     return {"workload": workload, **_defaults_of(system, nodes), **chosen, "nodes": nodes}
 
 
-def command_for(options: RunOptions) -> str:
-    """Return the command that repeats a run; raise ``BadInput`` if its system cannot be loaded."""
-    return options.command(spelled=own_defaults(options))
+def command_for(options: RunOptions, system: System) -> str:
+    """Return the command that repeats a run of ``system``, which has the run's settings."""
+    return options.command(spelled=own_defaults(options, system))
 
 
-def own_defaults(options: RunOptions) -> Collection[str]:
+def own_defaults(options: RunOptions, system: System) -> Collection[str]:
     """Return the names of options that a repetition must spell, even if they look like defaults."""
-    system = with_settings(load_system(options.system), options.settings)
     in_file = () if options.schedule is None else ("faults",)
     return _defaults_of(system, options.nodes).keys() - in_file
 

@@ -21,7 +21,6 @@ from hearsay.nemesis.kinds import ALL
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.schedule import Schedule, check_fits
 from hearsay.planning.schedule_file import load_schedule
-from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.limits import read_duration
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
@@ -35,21 +34,21 @@ FAULT_MARGIN_S: Final = (Pace().first_ns + Pace().recovery_ns + Pace().tail_ns) 
 
 def plan_faults(
     options: RunOptions,
-    catalogue: Catalogue | None = None,
+    catalogue: Catalogue,
     *,
     pace: Pace | None = None,
     leader_first: bool = True,
 ) -> Schedule:
     """Return the schedule of faults for a run, drawn from its seed or read from its file.
 
-    ``catalogue`` has the faults of its system; if it is not given, that system is loaded.
+    ``catalogue`` has the faults of its system.
     Unless ``pace`` or the options fix the times, drawn faults are paced by the system's progress.
 
     Raises:
         BadInput: A kind of fault is unknown, or impossible in this system or time; or the
             schedule file is wrong.
     """
-    catalogue, nodes = catalogue or load_catalogue(options), node_names(options)
+    nodes = node_names(options)
     if options.failover_time_s and (options.schedule or options.fault_time):
         raise BadOption("--failover-time", "it cannot be combined with --schedule or --fault-time")
     if options.schedule is not None:
@@ -146,11 +145,11 @@ def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
     )
 
 
-def left_out(options: RunOptions) -> list[str]:
+def left_out(options: RunOptions, catalogue: Catalogue) -> list[str]:
     """Return lines that say which faults the kinds in ``--faults`` leave out, and why."""
     if options.schedule is not None:
         return []
-    catalogue, nodes, lines = load_catalogue(options), node_names(options), []
+    nodes, lines = node_names(options), []
     for kind in filter(catalogue.kinds.__contains__, options.faults):
         if catalogue.is_void(kind, nodes):
             lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
+from hearsay.checker.base import Checker
 from hearsay.judging.asked import checkers_of, with_promise
 from hearsay.judging.inspector import inspector_class
 from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.links.switch.hosts import why_no_hosts
 from hearsay.nemesis.schedule import Schedule
@@ -23,65 +26,107 @@ from hearsay.planning.faults import (
 from hearsay.planning.system_file import (
     count_nodes,
     inspector_of,
-    load_catalogue,
     system_for,
 )
 from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.parsing import check_options
+from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.system import System, overrides
+from hearsay.workloads.base import Workload
 
 FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 """The default faults for a single node, which has no links to partition."""
 
 
-def live_options(seed: int, given: GivenOptions) -> RunOptions:
-    """Return the options of a live run; those that are not ``given`` have their defaults.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunSpec:
+    """Everything that one live run needs, loaded and validated, like the test map of Jepsen.
 
-    Raises:
-        BadInput: An option is wrong; the message names the option.
+    Attributes:
+        options: What ``run.json`` stores; it includes what the system declares for the checkers.
+        system: The system, with its settings and its network.
+        workload: The workload, with its options.
+        checkers: The workload's checkers, set to the consistency model of the run.
+        catalogue: The faults that the system supports.
+        schedule: The faults of this run.
     """
+
+    options: RunOptions
+    system: System
+    workload: Workload
+    checkers: tuple[Checker, ...]
+    catalogue: Catalogue
+    schedule: Schedule
+
+
+def live_options(seed: int, given: GivenOptions) -> RunOptions:
+    """Return the options of a live run; those that are not ``given`` have their defaults."""
     if given.get("nodes") == 1 and "faults" not in given:
         given = {**given, "faults": FAULTS_OF_ONE_NODE}
-    options = RunOptions(seed=seed, **given)
-    catalogue = load_catalogue(options)
-    options = apply_schedule(options, catalogue)
-    check_options(options)
-    checkers_of(options)
-    plan_faults(options, catalogue)
-    return options
+    return RunOptions(seed=seed, **given)
 
 
-def prepare(options: RunOptions, schedule: Schedule) -> tuple[System, RunOptions]:
-    """Load the system of ``options``, apply the ``--set`` values, and check that it fits the run.
+def resolve(options: RunOptions, schedule: Schedule | None = None) -> RunSpec:
+    """Load what ``options`` name, and check that it fits together.  This runs the user's code.
 
-    Returns:
-        The system, and the options of the run, which now include its consistency guarantee.
+    Args:
+        schedule: The faults of a run that is repeated; by default they are planned.
 
     Raises:
-        BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
-            or what it promises does not fit the workload.
-        EnvironmentFailure: This machine cannot make live runs.
+        BadInput: An option is wrong; the system or the workload cannot be loaded or is incomplete;
+            or the system does not support a fault, or guarantees nothing that the workload tests.
     """
-    require_linux()
     system = system_for(options)
-    count_nodes(system, options.nodes)
-    if options.deterministic:
-        if overrides(system, "address"):
-            raise BadOption(
-                "--deterministic",
-                f"the nodes of {type(system).__name__} run outside Hearsay, where virtual time"
-                " cannot reach; make a live run",
-            )
-        require_machine(machine_settings(options.machine, options.seed))
-    if system.network == "hosts":
-        if not options.deterministic and (obstacle := why_no_hosts()) is not None:
-            raise EnvironmentFailure(f"--network hosts: {obstacle}")
-        options = replace(options, network=system.network)
+    catalogue = catalogue_of(system)
+    if schedule is None:
+        options = apply_schedule(options, catalogue)
+    check_options(options)
+    workload = workload_of(options)
+    if schedule is None:
+        schedule = plan_faults(options, catalogue)
+    _check_system_fits(system, options)
     try:
-        catalogue_of(system).check(schedule)  # A run that is repeated brings its schedule along.
+        catalogue.check(schedule)
     except MalformedSchedule as error:
         raise BadOption("--system", f"the schedule does not fit: {error}") from error
-    options = replace(options, inspector=inspector_of(system), stall_max_s=system.stall_max_s)
-    options = replace(options, automatic_failover=system.automatic_failover)
-    inspector_class(options)  # A mistake in its name must not show only when the run is over.
-    return system, with_promise(options, system.promises)
+    options = _with_declarations(options, system, workload)
+    return RunSpec(
+        options=options,
+        system=system,
+        workload=workload,
+        checkers=checkers_of(options, workload),
+        catalogue=catalogue,
+        schedule=schedule,
+    )
+
+
+def require_environment(spec: RunSpec) -> None:
+    """Raise ``EnvironmentFailure`` if this computer cannot make the run."""
+    require_linux()
+    if spec.options.deterministic:
+        require_machine(machine_settings(spec.options.machine, spec.options.seed))
+    elif spec.system.network == "hosts" and (reason := why_no_hosts()) is not None:
+        raise EnvironmentFailure(f"--network hosts: {reason}")
+
+
+def _check_system_fits(system: System, options: RunOptions) -> None:
+    count_nodes(system, options.nodes)  # It raises if the roles add up to another number.
+    if options.deterministic and overrides(system, "address"):
+        raise BadOption(
+            "--deterministic",
+            f"the nodes of {type(system).__name__} run outside Hearsay, where virtual time"
+            " cannot reach; make a live run",
+        )
+
+
+def _with_declarations(options: RunOptions, system: System, workload: Workload) -> RunOptions:
+    """Add what ``system`` declares, so that the stored run can be checked without loading it."""
+    options = replace(
+        options,
+        network="hosts" if system.network == "hosts" else options.network,
+        inspector=inspector_of(system),
+        stall_max_s=system.stall_max_s,
+        automatic_failover=system.automatic_failover,
+    )
+    inspector_class(options)  # An error in its name must not show only when the run is over.
+    return with_promise(options, workload, system.promises)

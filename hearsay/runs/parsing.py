@@ -18,7 +18,6 @@ from hearsay.runs.workload_file import (
     absolute,
     load_workload,
     settings_of,
-    workload_of,
 )
 from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
@@ -78,7 +77,10 @@ def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
 
 
 def check_options(options: RunOptions) -> None:
-    """Raise ``BadInput`` if an option is out of range or names something unknown."""
+    """Raise ``BadInput`` if an option is out of range or names something unknown.
+
+    The system, the workload and the faults are checked when they are loaded.
+    """
     for name, option in OPTIONS.items():
         value = getattr(options, option.field)
         if isinstance(value, int | float) and not isinstance(value, bool):
@@ -98,7 +100,6 @@ def check_options(options: RunOptions) -> None:
     if options.machine and not options.deterministic:
         raise BadOption("--machine", "only a deterministic run has one; add --deterministic")
     machine_settings(options.machine, options.seed)
-    workload_of(options)
 
 
 def refuse_message_limit(options: RunOptions) -> None:

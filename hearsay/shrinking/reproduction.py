@@ -19,6 +19,7 @@ from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.planning.defaults import command_for, own_defaults
+from hearsay.planning.system_file import system_for
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import file_named
 from hearsay.shrinking.candidate import Candidate
@@ -56,7 +57,8 @@ def describe_size(candidate: Candidate) -> str:
 
 def command_of(options: RunOptions, schedule: Path) -> str:
     """Return the command that makes a run with these options and the faults in that file."""
-    return command_for(replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule)))
+    options = replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule))
+    return command_for(options, system_for(options))
 
 
 def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
@@ -149,7 +151,7 @@ def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
-    spelled = own_defaults(options)
+    spelled = own_defaults(options, system_for(options))
     for option in OPTIONS.values():
         value = getattr(options, option.field)
         is_set = value not in (option.default, {}) or option.name in spelled

@@ -42,7 +42,7 @@ from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CONDITIONS
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.planning.driver_setup import driver_of, opening_of
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
@@ -118,7 +118,7 @@ class Manners:
 
 def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
     """Run ``options``, which has no faults, and return the journal."""
-    schedule = plan_faults(options)
+    schedule = resolve(options).schedule
     driver = driver_of(options, workload_of(options), schedule)
     run = Run(driver, instant, settle_after=manners.lag + manners.latency)
     cluster = _Cluster(run, options, manners)
@@ -131,7 +131,9 @@ def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
 def judged_in_memory(options: RunOptions, manners: Manners) -> dict[str, Verdict]:
     """Run ``options``, and return the verdicts by the names of the checkers."""
     events = run_in_memory(options, manners)
-    checks = checks_of(checkers_of(options), events, pair(events), {}, Budget())
+    checks = checks_of(
+        checkers_of(options, workload_of(options)), events, pair(events), {}, Budget()
+    )
     return {name: check() for name, check in checks.items()}
 
 
@@ -159,7 +161,7 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
         reads="local" if may_be_stale and rng.random() < 0.7 else "linearizable",
     )
     try:
-        checkers_of(run_options)
+        checkers_of(run_options, workload_of(run_options))
     except BadInput:  # Not every condition fits every workload.
         run_options = structs.replace(run_options, consistency_model=None)
     manners = Manners(

@@ -25,7 +25,7 @@ from hearsay.nemesis.plan import plan
 from hearsay.nemesis.supported import Means, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.planning.faults import left_out
-from hearsay.planning.system_file import load_system
+from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
 from tests.fake_system import node_names
@@ -208,11 +208,13 @@ def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyP
 
 def test_a_run_says_what_its_kinds_leave_out() -> None:
     options = RunOptions(seed=1, system="etcd", faults=("all", "power"))
-    lines = left_out(options)
+    lines = left_out(options, load_catalogue(options))
     assert all(line.startswith("--faults all leaves out ") for line in lines)
     assert any("damage: only on request" in line for line in lines)
     assert not any("power" in line for line in lines)
-    assert left_out(RunOptions(seed=1, system="etcd", faults=("kill",))) == []
+    assert (
+        left_out(RunOptions(seed=1, system="etcd", faults=("kill",)), load_catalogue(options)) == []
+    )
 
 
 def test_all_damages_only_a_system_that_tolerates_it() -> None:

@@ -11,15 +11,16 @@ from typer.main import get_command
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
 from hearsay.planning.defaults import command_for, with_defaults
-from hearsay.planning.faults import left_out, plan_faults
-from hearsay.planning.resolve import live_options
+from hearsay.planning.faults import left_out
+from hearsay.planning.resolve import live_options, resolve
+from hearsay.planning.system_file import load_catalogue, system_for
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.parsing import read_options
 
 
 def options_of(**typed: Any) -> RunOptions:
     given = read_options(with_defaults({"system": "maelstrom", "seed": 1, **typed}))
-    return live_options(given.pop("seed"), given)
+    return resolve(live_options(given.pop("seed"), given)).options
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
@@ -33,9 +34,9 @@ def test_a_system_states_its_default_faults_and_time_out(nodes: int) -> None:
 
 def test_only_a_single_maelstrom_node_may_be_partitioned_in_vain() -> None:
     options = options_of(nodes=1, faults="partition")
-    assert len(plan_faults(options).steps) == 1  # The final healing.
-    assert "does nothing" in left_out(options)[0]
-    assert len(plan_faults(options_of(nodes=2, faults="partition")).steps) > 1
+    assert len(resolve(options).schedule.steps) == 1  # The final healing.
+    assert "does nothing" in left_out(options, load_catalogue(options))[0]
+    assert len(resolve(options_of(nodes=2, faults="partition")).schedule.steps) > 1
     with pytest.raises(BadInput, match="needs at least 2 nodes"):
         options_of(system="etcd", nodes=1, faults="partition")
 
@@ -80,7 +81,7 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
 )
 def test_the_repeat_command_makes_the_same_run(typed: dict[str, Any]) -> None:
     options = options_of(**typed)
-    words = shlex.split(command_for(options))
+    words = shlex.split(command_for(options, system_for(options)))
     parsed = get_command(app).commands["run"].make_context("run", words[2:]).params  # type: ignore[attr-defined]
     again = {one.identifier: parsed[one.identifier] for one in OPTIONS.values()}
     assert options_of(**again) == options
@@ -93,6 +94,6 @@ def test_faults_outlast_the_time_out_if_availability_is_required(
     options: dict[str, str], outlasts: bool
 ) -> None:
     run = options_of(faults="partition", time=20, options=options)
-    lengths = [step.duration_ns / 1e6 for step in plan_faults(run).steps[:-1]]
+    lengths = [step.duration_ns / 1e6 for step in resolve(run).schedule.steps[:-1]]
     assert len(lengths) >= 2
     assert {length > run.operation_timeout_ms for length in lengths} == {outlasts}

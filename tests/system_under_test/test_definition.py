@@ -25,8 +25,7 @@ from hearsay import (
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import name_of, naming
 from hearsay.planning.defaults import with_defaults
-from hearsay.planning.faults import plan_faults
-from hearsay.planning.resolve import live_options, prepare
+from hearsay.planning.resolve import live_options, resolve
 from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import read_options
@@ -52,7 +51,7 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
     name = name_of(made, System, "system")
     assert name is not None
     run_options = RunOptions(seed=1, system=name, faults=faults, **options)
-    return prepare(run_options, plan_faults(run_options))[1]
+    return resolve(run_options).options
 
 
 @pytest.mark.parametrize(
@@ -243,6 +242,8 @@ def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
 def test_a_system_gives_the_defaults_of_its_runs(
     typed: dict[str, Any], workload: str, nodes: int
 ) -> None:
-    options = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    options = resolve(
+        live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    ).options
     assert (options.workload, options.nodes) == (workload, nodes)
     assert f"--workload {workload} --system {options.system} --nodes {nodes}" in options.command()

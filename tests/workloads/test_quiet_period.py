@@ -17,10 +17,9 @@ from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import pair
-from hearsay.judging.asked import checkers_of
 from hearsay.judging.judge import judge
 from hearsay.planning.driver_setup import driver_of
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import read_options
 from hearsay.runs.workload_file import workload_of
@@ -38,7 +37,7 @@ def run_of(options: RunOptions, *, refuses: bool = False) -> Run:
         del process
         yield MS, Failed("no") if refuses else Ok(*((now,) if isinstance(call, Read) else ()))
 
-    return Run(driver_of(options, workload_of(options), plan_faults(options)), client).run()
+    return Run(driver_of(options, workload_of(options), resolve(options).schedule), client).run()
 
 
 @pytest.mark.parametrize("concurrency", [1, 3, 5, 12])
@@ -67,7 +66,7 @@ def judged(workload: str, *lines: str) -> Verdict:
     parsed = parse_history("\n".join(lines))
     ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
     history = replace(parsed, ops=ops, last_reads_from=Nanos(100))
-    checkers = [each for each in checkers_of(options_of(workload)) if each.name != "vacuity"]
+    checkers = [each for each in resolve(options_of(workload)).checkers if each.name != "vacuity"]
     return combine(judge(each, history, Budget()) for each in checkers)
 
 

@@ -12,6 +12,7 @@ from rich.table import Table
 from hearsay.base.errors import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.library.run import make_run
+from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import anomalies
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -68,7 +69,7 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
             options = options_for_runtime_bug(bug, number - 1, RUN_SECONDS)
         else:
             options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
-        if found := anomalies(make_run(RunStore(store), options).verdicts):
+        if found := anomalies(make_run(RunStore(store), resolve(options)).verdicts):
             return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)
 

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
-from hearsay.planning.faults import plan_faults
-from hearsay.runs.parsing import check_options
+from hearsay.planning.resolve import resolve
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 from tests.commands import hearsay_here
@@ -24,8 +23,7 @@ def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:
     assert len(live) >= 30
     for name in live:
         options = options_of_live_run(CATALOGUE[name], 1, 10.0)
-        check_options(options)
-        assert plan_faults(options).steps
+        assert resolve(options).schedule.steps
 
 
 def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> None:
@@ -40,8 +38,7 @@ def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> Non
 @pytest.mark.parametrize("bug", RUNTIME_CATALOGUE)
 def test_a_bug_of_the_runtime_declares_a_possible_live_run(bug: str) -> None:
     options = options_for_runtime_bug(bug, 1, 10.0)
-    check_options(options)
-    assert plan_faults(options).steps
+    assert resolve(options).schedule.steps
 
 
 def test_a_bug_of_the_runtime_cannot_be_simulated(tmp_path: Path) -> None:

@@ -23,10 +23,9 @@ from hearsay.nemesis.kinds import (
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
-from hearsay.planning.resolve import prepare
-from hearsay.planning.system_file import load_catalogue
+from hearsay.planning.resolve import require_environment, resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import check_options, read_options
+from hearsay.runs.parsing import read_options
 
 _USUAL: Final = "A kind alone chooses among the variants with a star."
 
@@ -57,12 +56,12 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
         EnvironmentFailure: This machine cannot make such a run at all.
     """
     options = RunOptions(seed=0, **read_options(with_defaults(typed)))
-    check_options(options)
+    spec = resolve(options, Schedule(steps=(heal_at(Nanos(0)),)))
     is_for_a_run = any(value is not None for value in typed.values())
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.
-        prepare(options, Schedule(steps=(heal_at(Nanos(0)),)))
-    catalogue = load_catalogue(options)
+        require_environment(spec)
+    catalogue = spec.catalogue
     kinds = _kinds(catalogue, nodes)
     if name is not None:
         if name not in kinds:

@@ -46,6 +46,7 @@ from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, make_run, run
 from hearsay.live.deterministic import MachineRecord
 from hearsay.planning.faults import fitting_schedule, left_out
+from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -122,14 +123,12 @@ class TerminalWatcher(RunWatcher):
     as_json: bool = False
     report: Path | None = None
 
-    def running(
-        self, options: RunOptions, run: RunDirectory, now: Callable[[], Nanos]
-    ) -> StatusLine:
+    def running(self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]) -> StatusLine:
         meanwhile = Terminal(quiet=True) if self.quiet else self.console
-        meanwhile.print(f"seed {options.seed}, run {run.path}")
-        for line in left_out(options):
+        meanwhile.print(f"seed {spec.options.seed}, run {run.path}")
+        for line in left_out(spec.options, spec.catalogue):
             meanwhile.print(line, style="dim")
-        return StatusLine(meanwhile, options, now)
+        return StatusLine(meanwhile, spec.options, now)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:
         return nullcontext(CheckProgress()) if self.quiet else waiting()
@@ -251,4 +250,4 @@ def replay_live(
     options = first.read_record().options
     schedule = machine.plan if machine else fitting_schedule(first, options)
     watcher = TerminalWatcher(Terminal())
-    return make_run(RunStore(store), options, watcher, schedule=schedule, original=machine)
+    return make_run(RunStore(store), resolve(options, schedule), watcher, original=machine)

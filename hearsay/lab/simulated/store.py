@@ -15,6 +15,7 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.runs.provenance import record_of
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore, seal
+from hearsay.runs.workload_file import workload_of
 
 
 def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDirectory:
@@ -63,7 +64,7 @@ def run_and_judge_simulated(
             verdicts=verdicts,
             history=simulated.history(),
             events=simulated.events,
-            _checkers=checkers_of(plan.options),
+            _checkers=checkers_of(plan.options, workload_of(plan.options)),
         )
     record = record_of(
         plan.options,

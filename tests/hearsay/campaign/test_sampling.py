@@ -22,7 +22,7 @@ from hearsay.campaign.summary import Summary, coverage_of, summarize
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.cluster.tuning import LIVE_VALUES
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import page
 from tests.checker.verdicts import valid
@@ -266,7 +266,7 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     task = tasks_of(spec, 0, record.choices)[0]
-    made = story(store, task.options(), schedule=plan_faults(task.options()))
+    made = story(store, resolve(task.options()))
     began = (event for event in made.events if isinstance(event, FaultBegan))
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
     recovered = {**made.verdicts, "liveness": valid()}

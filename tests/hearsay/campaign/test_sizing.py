@@ -11,7 +11,7 @@ from hearsay.campaign.spec import choices_of, spec_for, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.lab.cluster.system import GossipRaft
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 
 UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
@@ -46,7 +46,7 @@ def test_runs_are_sized_by_the_failovers_of_their_failure_modes(
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])
 def test_a_fault_time_that_fits_is_honoured(time_s: float) -> None:
     options = RunOptions(seed=1, faults=("kill",), fault_time="30s", time_s=time_s)
-    *faults, _ = plan_faults(options).steps
+    *faults, _ = resolve(options).schedule.steps
     assert {it.duration_ns for it in faults} == {30 * SECOND}
     assert faults[-1].end_ns < time_s * SECOND
 
@@ -54,13 +54,15 @@ def test_a_fault_time_that_fits_is_honoured(time_s: float) -> None:
 @pytest.mark.parametrize(("time_s", "at_events"), [(18, False), (100, True)])
 def test_a_fault_time_that_would_be_cut_is_refused(time_s: float, at_events: bool) -> None:
     with pytest.raises(BadOption, match="--fault-time"):
-        plan_faults(RunOptions(seed=1, fault_time="30s", time_s=time_s, at_events=at_events))
+        resolve(RunOptions(seed=1, fault_time="30s", time_s=time_s, at_events=at_events))
 
 
 def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
     spec, _ = spec_for(typed, 45)
     for task in tasks_of(spec, 1, choices_of(spec)):
-        assert {it.duration_ns for it in plan_faults(task.options()).steps[:-1]} == {30 * SECOND}
+        assert {it.duration_ns for it in resolve(task.options()).schedule.steps[:-1]} == {
+            30 * SECOND
+        }
     with pytest.raises(BadOption, match="--budget"):
         choices_of(spec_for(typed, 20)[0])

@@ -13,7 +13,7 @@ from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import read_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.nemesis.fault import kind_of
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from tests.hearsay.cli.running.test_campaign import written
 
 ROOT = Path(__file__).parents[3]
@@ -110,7 +110,7 @@ def test_the_commands_of_tasks_make_the_same_runs(tmp_path: Path) -> None:
 def test_all_faults_can_be_asked_for_and_several_at_once(tmp_path: Path) -> None:
     text = '[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["all"]\nat_once = 3\nnodes = [5]'
     (task,) = tasks(tmp_path, text)
-    steps = plan_faults(task.options()).steps
+    steps = resolve(task.options()).schedule.steps
     assert len({kind_of(step.fault) for step in steps}) > 10
     assert "at-once=3" in task.title
 

@@ -14,7 +14,7 @@ from hearsay.campaign.groups import group_findings, write_tests
 from hearsay.campaign.records import Subject
 from hearsay.campaign.spec import tasks_of
 from hearsay.nemesis.schedule import encode
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, ran
@@ -99,7 +99,7 @@ def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Pa
     directory, record = opened(FILE)
     options, store = tasks_of(record.spec, 0)[0].options(), Path("runs")
     run = RunStore(store).create(record_of(options, "", (), 0))
-    run.schedule.write_bytes(encode(plan_faults(options)))
+    run.schedule.write_bytes(encode(resolve(options).schedule))
     failure = ran(0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve())))
     with directory:
         groups = group_findings(findings(failure))

@@ -11,8 +11,9 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.cluster.event import Opened
 from hearsay.judging.asked import checkers_of, with_promise
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.planning.faults import plan_faults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
+from hearsay.runs.workload_file import workload_of
 
 
 def judged_by(workload: str, promise: str, **typed: str) -> str:
@@ -20,8 +21,9 @@ def judged_by(workload: str, promise: str, **typed: str) -> str:
 
     ``promise`` is the guarantee that the system claims, and ``typed`` holds the user's options.
     """
-    options = with_promise(RunOptions(seed=1, workload=workload, **typed), promise)  # type: ignore[arg-type]
-    match checkers_of(options)[0]:
+    options = RunOptions(seed=1, workload=workload, **typed)  # type: ignore[arg-type]
+    options = with_promise(options, workload_of(options), promise)
+    match checkers_of(options, workload_of(options))[0]:
         case LinearizabilityChecker():
             return "linearizable"
         case WeakerChecker(condition=condition):
@@ -108,24 +110,24 @@ def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, sai
 )
 def test_a_question_that_does_not_fit_is_refused(typed: dict[str, str], said: str) -> None:
     with pytest.raises(BadInput) as refused:
-        checkers_of(RunOptions(seed=1, **typed))  # type: ignore[arg-type]
+        resolve(RunOptions(seed=1, **typed))  # type: ignore[arg-type]
     assert said in str(refused.value)
 
 
 @pytest.mark.parametrize("workload", ["register", "queue"])
 def test_every_condition_that_is_offered_is_accepted(workload: str) -> None:
     with pytest.raises(BadInput) as refused:
-        checkers_of(RunOptions(seed=1, workload=workload, consistency_model="?"))
+        resolve(RunOptions(seed=1, workload=workload, consistency_model="?"))
     offered = str(refused.value).partition(" is not one of ")[2].split(", ")
     assert {"linearizable", "sequential"} <= set(offered)
     for condition in offered:
-        checkers_of(RunOptions(seed=1, workload=workload, consistency_model=condition))
+        resolve(RunOptions(seed=1, workload=workload, consistency_model=condition))
 
 
 def test_every_fault_that_is_offered_to_a_users_system_is_accepted() -> None:
     with pytest.raises(BadInput) as refused:
-        plan_faults(RunOptions(seed=1, system="etcd", faults=("?",)))
+        resolve(RunOptions(seed=1, system="etcd", faults=("?",)))
     offered = str(refused.value).partition(" is not one of ")[2].split(", ")
     assert "kill" in offered
     for kind in offered:
-        plan_faults(RunOptions(seed=1, system="etcd", faults=(kind,)))
+        resolve(RunOptions(seed=1, system="etcd", faults=(kind,)))

@@ -23,6 +23,7 @@ from hearsay.judging.judge import judge
 from hearsay.report.page import verdict_remark
 from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
+from hearsay.runs.workload_file import workload_of
 from tests.hearsay.memory_cluster import Manners, run_in_memory
 from tests.sampling import deep_after
 
@@ -246,7 +247,7 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
 ) -> None:
     options = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
     history = pair(run_in_memory(options, Manners()))
-    checker = checkers_of(options)[0]
+    checker = checkers_of(options, workload_of(options))[0]
     assert "without a final read" not in sentence(judge(checker, history, Budget()))
     nothing = () if workload in LOGS else None
     ops = tuple(

@@ -12,8 +12,7 @@ from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.planning.faults import plan_faults
-from hearsay.planning.resolve import prepare
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunDirectory, RunStore
@@ -42,7 +41,7 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
     system.write_text(SYSTEM.format(inspector=inspector))
     (folder / "logs.py").write_text(INSPECTOR.format(method=method))
     options = RunOptions(seed=1, system=str(system), faults=())
-    _, options = prepare(options, plan_faults(options))
+    options = resolve(options).options
     system.unlink()
     run = RunStore(folder / "runs").create(record_of(options, options.command(), (), 0))
     with JournalWriter(run.journal, Opened(workload="register")) as journal:

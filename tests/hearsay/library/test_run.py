@@ -18,7 +18,7 @@ from hearsay.library.progress import CheckProgress
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import All
-from hearsay.runs.options import RunOptions
+from hearsay.planning.resolve import RunSpec
 from hearsay.runs.store import RunDirectory
 from tests.commands import hearsay_here
 from tests.hearsay.cli.inspecting.test_check import journal
@@ -104,10 +104,10 @@ def test_object_of_a_script_is_named_so_that_an_import_finds_it(tmp_path: Path) 
 def stale_with_seed_2(monkeypatch: pytest.MonkeyPatch) -> None:
     """Replace live runs by journals; only that of seed 2 has a stale read."""
 
-    async def run_live(options: RunOptions, run: RunDirectory, *_: object, **__: object) -> None:
+    async def run_live(spec: RunSpec, run: RunDirectory, *_: object, **__: object) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         writes = [(0, hearsay.Write("x", value), hearsay.Ok()) for value in (1, 2)]
-        seen = hearsay.Ok(1 if options.seed == 2 else 2)
+        seen = hearsay.Ok(1 if spec.options.seed == 2 else 2)
         journal(run.journal, *writes, (1, hearsay.Read("x"), seen))
 
     monkeypatch.setattr(library, "run_live", run_live)

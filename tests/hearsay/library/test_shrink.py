@@ -32,9 +32,7 @@ from hearsay.nemesis.faults.disk import FlipBit, LosePower
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
 from hearsay.planning.driver_setup import opening_of
-from hearsay.planning.faults import plan_faults
-from hearsay.planning.resolve import live_options
-from hearsay.runs.options import RunOptions
+from hearsay.planning.resolve import RunSpec, live_options, resolve
 from hearsay.runs.provenance import record_of
 from hearsay.runs.store import RunStore
 from hearsay.shrinking.candidate import moves
@@ -55,10 +53,9 @@ system = Store()
 """
 
 
-def story(
-    store: RunStore, options: RunOptions, *_: object, schedule: Schedule, **__: object
-) -> JudgedRun:
+def story(store: RunStore, spec: RunSpec, *_: object, **__: object) -> JudgedRun:
     """Store a run whose last read finds a value that nobody wrote, if the store was tidied."""
+    options, schedule = spec.options, spec.schedule
     run = store.create(record_of(options, options.command(), (), 0))
     run.schedule.write_bytes(schedules.encode(schedule))
     kinds = [kind_of(step.fault) for step in schedule.steps[:-1]]
@@ -82,7 +79,7 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunStore:
     given = {"system": "tidied.py", "nodes": 1, "faults": ("tidy", "pause"), "concurrency": 1}
     options = live_options(1, {**given, "settings": {"colour": "blue"}})
     runs = RunStore(tmp_path / "runs")
-    story(runs, options, schedule=plan_faults(options))
+    story(runs, resolve(options))
     return runs
 
 
@@ -193,10 +190,10 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
 ) -> None:
     Path("declaring.py").write_text(SYSTEM.replace("    colour", f"    {declared}\n    colour"))
     options = live_options(1, {"system": "declaring.py", "nodes": 3, "faults": ()})
-    story(store, options, schedule=Schedule(steps=(step(1, 1, fault), heal_at(ns(3)))))
-    system, options, failed = shrink._original(store.find("latest"))
+    story(store, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
+    spec, failed = shrink._original(store.find("latest"))
     forms = chain(*moves(failed, symptom(failed, ns(3))).values())
-    possible = [form for form in forms if shrink._is_possible(system, options, failed, form)]
+    possible = [form for form in forms if shrink._is_possible(spec, failed, form)]
     assert {kind_of(one.fault) for form in possible for one in form.steps} == kinds
     assert {form.nodes for form in possible} == sizes
 
@@ -206,10 +203,11 @@ def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
 ) -> None:
     original = store.find("latest").read_schedule()
 
-    def make_run(runs: RunStore, options: RunOptions, *_: object, schedule: Schedule) -> JudgedRun:
+    def make_run(runs: RunStore, spec: RunSpec, *_: object) -> JudgedRun:
+        schedule = spec.schedule
         if schedule.steps[:-1] != original.steps[:-1]:
             schedule = Schedule(steps=schedule.steps[-1:])
-        return story(runs, options, schedule=schedule)
+        return story(runs, replace(spec, schedule=schedule))
 
     monkeypatch.setattr(shrink, "make_run", make_run)
     found = shrunk(store, runs_max=2)

@@ -13,10 +13,10 @@ from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import app
 from hearsay.lab.cluster.system import GossipRaft
-from hearsay.planning.resolve import live_options
+from hearsay.planning.resolve import live_options, resolve
 from hearsay.runs.option_types import SECONDS
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
-from hearsay.runs.parsing import check_options, read_options
+from hearsay.runs.parsing import read_options
 from hearsay.runs.workload_file import clients_of, workload_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
@@ -99,19 +99,19 @@ def test_name_and_value_in_another_form_are_refused(value: object) -> None:
 @pytest.mark.parametrize("reads", ["lease", "local"])
 def test_other_reads_than_linearizable_are_in_the_replay_command(reads: str) -> None:
     options = RunOptions(seed=1, reads=reads)
-    check_options(options)
+    resolve(options)
     assert f"--reads {reads}" in options.command()
     assert "--reads" not in RunOptions(seed=1).command()
 
 
 def test_unknown_reads_are_refused_by_name() -> None:
     with pytest.raises(BadInput, match="--reads: 'stale' is not one of linearizable, local, lease"):
-        check_options(RunOptions(seed=1, reads="stale"))
+        resolve(RunOptions(seed=1, reads="stale"))
 
 
 def test_options_are_in_the_replay_command() -> None:
     options = RunOptions(seed=1, workload_options={"reads-percent": 90, "clients": "roaming"})
-    check_options(options)
+    resolve(options)
     assert "--option reads-percent=90 --option clients=roaming" in options.command()
     assert "--option" not in RunOptions(seed=1).command()
 
@@ -127,7 +127,7 @@ def test_options_reach_the_workload_and_its_clients() -> None:
 @pytest.mark.parametrize("name", PEERS)
 def test_a_workload_may_have_the_name_that_another_tool_gives_it(name: str) -> None:
     options = RunOptions(seed=1, **read_options({"workload": name}))
-    check_options(options)
+    resolve(options)
     assert options.workload in WORKLOADS
     assert RunOptions(seed=1, **read_options({"workload": options.workload})).workload_options == {}
 
@@ -159,7 +159,7 @@ def test_options_that_are_given_come_before_those_of_another_tool() -> None:
 )
 def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem: str) -> None:
     with pytest.raises(BadInput) as caught:
-        check_options(options)
+        resolve(options)
     assert str(caught.value).startswith(problem)
 
 
@@ -167,4 +167,4 @@ def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:
     assert live_options(1, {"nodes": 1}).faults == ("kill", "pause")
     assert live_options(1, {"nodes": 3}).faults == RunOptions(seed=1).faults
     with pytest.raises(BadInput, match="--faults: partition: needs at least 2 nodes"):
-        live_options(1, {"nodes": 1, "faults": ("partition",)})
+        resolve(live_options(1, {"nodes": 1, "faults": ("partition",)}))

@@ -15,7 +15,7 @@ from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
 from hearsay.library import run as library
 from hearsay.live.run import Incomplete
-from hearsay.planning.resolve import live_options
+from hearsay.planning.resolve import live_options, resolve
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.processes import ROOT
@@ -78,7 +78,7 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     is_killed = isinstance(ending, KeyboardInterrupt)
     with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
-        library.make_run(RunStore(tmp_path), options, command.TerminalWatcher(Terminal()))
+        library.make_run(RunStore(tmp_path), resolve(options), command.TerminalWatcher(Terminal()))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
     said = f"not judged; to judge it: hearsay check {node.parents[1]}"
@@ -97,7 +97,7 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
     monkeypatch.setattr(library, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     with pytest.raises(KeyboardInterrupt):
-        library.make_run(RunStore(tmp_path), options)
+        library.make_run(RunStore(tmp_path), resolve(options))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert [path.name for path in node.iterdir()] == ["server.log"]
 

@@ -29,8 +29,10 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.asked import checkers_of
 from hearsay.planning.defaults import with_defaults
+from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import read_options
+from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.databases.maelstrom import Client, Maelstrom
 from hearsay.system_under_test.maelstrom import AnswerBody
 
@@ -115,7 +117,9 @@ def options_of(workload: str, **typed: object) -> RunOptions:
 
 
 def found(options: RunOptions, text: str) -> set[str]:
-    checkers = (each for each in checkers_of(options) if each.name != "vacuity")
+    checkers = (
+        each for each in checkers_of(options, workload_of(options)) if each.name != "vacuity"
+    )
     history = parse_history(text.replace("&", "\n"))
     verdict = combine(each.check(history, Budget()) for each in checkers)
     assert not isinstance(verdict, Inconclusive), verdict
@@ -163,7 +167,7 @@ def test_nodes_must_share_some_write(last: int, kind: type) -> None:
         1: txn {{ read x }} -> {last} [8, 9]
     """)
     ops = tuple(replace_fields(op, node=f"n{op.process}") for op in parsed)
-    checkers = checkers_of(options_of("txn-rw-register", consistency_model="read-committed"))
+    checkers = resolve(options_of("txn-rw-register", consistency_model="read-committed")).checkers
     checker = next(each for each in checkers if each.name == "replication")
     assert isinstance(checker.check(History(ops, last_reads_from=Nanos(8)), Budget()), kind)
 
