@@ -27,17 +27,17 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadOption
-from hearsay.base.loading import naming
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.library.run import live_options_of, simulated_options_of
+from hearsay.library.run import live_options_of, simulated_options_of, user_objects
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Schedule, heal_at
-from hearsay.planning.faults import fault_kinds, node_names
-from hearsay.planning.resolve import resolve
+from hearsay.planning.faults import apply_schedule, fault_kinds, node_names
+from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
+from hearsay.runs.parsing import check_options
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.system import System
 
@@ -47,7 +47,6 @@ TICK_NS: Final = 100 * MS
 """Times are multiples of this; with finer ones, shrinking would take many more runs."""
 
 
-@naming()
 def schedules(
     system: System | type[System] | str | PathLike[str] | None = None,
     *,
@@ -71,12 +70,16 @@ def schedules(
     Raises:
         BadInput: An option is wrong, or the system does not support a kind of fault.
     """
+    objects = user_objects(system, options.get("workload"))
     if simulated:
-        chosen = RunOptions(**{"seed": 0, **simulated_options_of(system, options)})
+        chosen = RunOptions(**{"seed": 0, **simulated_options_of(system, options, objects)})
         catalogue = resolve_name(SYSTEMS[BUILT_IN].simulated_faults)
     else:
-        spec = resolve(live_options_of(system, options))
-        chosen, catalogue = spec.options, spec.catalogue
+        # Not ``resolve``: the default workload need not fit the system, as runs may name another.
+        chosen = live_options_of(system, options, objects)
+        catalogue = load_catalogue(chosen, objects)
+        chosen = apply_schedule(chosen, catalogue)
+        check_options(chosen)
     kinds = fault_kinds(chosen, catalogue)
     try:
         forms = {kind: catalogue.forms(kind, node_names(chosen)) for kind in kinds}

@@ -9,8 +9,6 @@ import re
 import sys
 import traceback
 from collections.abc import Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
 from importlib.machinery import PathFinder
 from inspect import currentframe
 from os import PathLike, fspath
@@ -24,9 +22,6 @@ from hearsay.base.mistakes import Raised, in_time
 Kind = TypeVar("Kind")
 
 IMPORT_MAX_S: Final = 30.0
-
-_NAMED: Final[ContextVar[dict[str, object]]] = ContextVar("named")
-"""The objects that a Python program has handed in, by the texts that ``name_of`` gave them."""
 
 
 def names_code(text: str) -> bool:
@@ -43,8 +38,6 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     Raises:
         BadInput: There is no such file, module or name, it is of another kind, or the code fails.
     """
-    if (handed_in := _NAMED.get({}).get(where)) is not None and isinstance(handed_in, kind):
-        return handed_in
     place, colon, name = where.rpartition(":")
     if not colon:
         place, name = where, kind.__name__.lower()
@@ -85,25 +78,28 @@ def is_own(file: Path) -> bool:
     return any(file.is_relative_to(part.resolve()) for part in Path(__file__).parents[1].iterdir())
 
 
-@contextmanager
-def naming() -> Iterator[None]:
-    """Let ``load`` return the very objects that ``name_of`` names in this context."""
-    token = _NAMED.set({})
-    try:
-        yield
-    finally:
-        _NAMED.reset(token)
+def instance_of(given: object, kind: type[Kind], option: str) -> Kind | None:
+    """Return ``given`` if it is a ``kind``, an instance if it is such a class, and else ``None``.
+
+    Raises:
+        BadInput: The class cannot be called without arguments.
+    """
+    if isinstance(given, type) and issubclass(given, kind):
+        try:
+            return in_time(given, seconds=IMPORT_MAX_S)
+        except Raised as error:
+            raise BadOption(option, str(error)) from error
+    return given if isinstance(given, kind) else None
 
 
 def name_of(given: object, kind: type, option: str) -> str | None:
     """Return the text for an option that a program gave as a text, a path, a class or an instance.
 
     Options, ``run.json`` and commands hold only texts.  An object is named "FILE.py:NAME" after a
-    variable that holds it, or else after its class; in a notebook that is "__main__:NAME".  Call
-    this inside ``naming``.
+    variable that holds it, or else after its class; in a notebook that is "__main__:NAME".
 
     Raises:
-        BadInput: It is not of this ``kind``, or the class cannot be called without arguments.
+        BadInput: It is not of this ``kind``.
     """
     if given is None or isinstance(given, str | PathLike):
         return None if given is None else fspath(given)
@@ -117,12 +113,7 @@ def name_of(given: object, kind: type, option: str) -> str | None:
     scope, name = next((each for each in holders if _is_importable(*each)), fallback)
     file = scope.get("__file__") or ""
     place = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
-    where = f"{place}:{name}"
-    try:
-        _NAMED.get()[where] = in_time(given, seconds=IMPORT_MAX_S) if given is its_class else given
-    except Raised as error:
-        raise BadOption(option, str(error)) from error
-    return where
+    return f"{place}:{name}"
 
 
 def _is_importable(scope: dict[str, Any], name: str) -> bool:

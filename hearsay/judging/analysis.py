@@ -41,6 +41,7 @@ from hearsay.judging.traces import UNDECIDED, judge_invariants, traces_of_run
 from hearsay.runs.project import in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
@@ -82,7 +83,13 @@ class Analysis:
         return combine(self.verdicts.values())
 
 
-def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) -> Analysis:
+def analyze(
+    run: RunDirectory,
+    budget: Budget,
+    *,
+    with_workload: bool = True,
+    objects: UserObjects = NO_OBJECTS,
+) -> Analysis:
     """Read the files of ``run``, and let every checker judge them.
 
     Unless ``with_workload``, the workload's checkers are left out, and its file is not imported.
@@ -94,7 +101,7 @@ def analyze(run: RunDirectory, budget: Budget, *, with_workload: bool = True) ->
     run = in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
     try:
-        chosen = workload_of(record.options) if with_workload else None
+        chosen = workload_of(record.options, objects) if with_workload else None
         checkers = () if chosen is None else checkers_of(record.options, chosen)
     except BadInput as error:
         other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"

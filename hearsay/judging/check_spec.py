@@ -66,6 +66,7 @@ class CheckOptions:
         model: A stock model, or "FILE.py:NAME"; never together with ``workload``.
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
             another tool such as Maelstrom.  A user's is FILE.py:NAME.
+        model_object, workload_object: The object that a program passed, which is then not loaded.
         checkers: Functions that judge, too; or alone, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
@@ -79,6 +80,8 @@ class CheckOptions:
 
     model: str | None = None
     workload: str | None = None
+    model_object: Model[Any] | None = None
+    workload_object: Workload | None = None
     checkers: tuple[CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
@@ -266,7 +269,7 @@ def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
     if asked.options:
         raise BadInput("--option needs --workload")
     if names_code(name):
-        own = load(name, Model, "--model")
+        own = load(name, Model, "--model") if asked.model_object is None else asked.model_object
         codec = CODECS.get(stock_base(own) or "") or UserCalls.of(own)
         return CheckSpec(name=f"--model {name}", codec=codec, checkers=(_condition(asked, own),))
     permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
@@ -325,9 +328,12 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Check
 
     place = None if opened is None else opened.workload_place or None
     if asked.workload is not None and names_code(name):
-        from hearsay.runs.workload_file import load_workload  # noqa: PLC0415  Slower still.
+        from hearsay.runs import workload_file  # noqa: PLC0415  Slower still.
 
-        chosen = load_workload(name)
+        if asked.workload_object is None:
+            chosen = workload_file.load_workload(name)
+        else:
+            chosen = workload_file.require_complete(asked.workload_object)
         peer = PeerTest(chosen.name)
         is_run = opened is not None and opened.workload == chosen.name
     elif place is not None and asked.workload is None and asked.model is None:

@@ -29,6 +29,7 @@ from hearsay.library.judged_run import JudgedRun
 from hearsay.library.progress import CHECK_SECONDS
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.user_objects import UserObjects
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 SIMILAR_RUNS_MAX: Final = 10
@@ -79,10 +80,11 @@ class RaftSimulator(Simulator):
         return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
 
 
-def run_seed(store: RunStore, given: GivenOptions, seed: int) -> JudgedRun:
+def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> JudgedRun:
     """Simulate and judge one run outside a campaign; store it unless it is valid."""
     task = Task(number=0, live=False, seed=seed, given=dict(given))
-    return RaftSimulator().run(task, store, check_seconds=CHECK_SECONDS)
+    simulated = simulate(draw_plan(seed, given, objects=objects))
+    return run_and_judge_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)
 
 
 def _plan(task: Task) -> Plan:

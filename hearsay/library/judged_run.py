@@ -23,6 +23,7 @@ from hearsay.report.writing import Stored, store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import in_project
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.verdict_file import of_verdict
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
@@ -101,14 +102,19 @@ class JudgedRun(Judgement):
 
 
 def judge_run(
-    store: RunStore, run: RunDirectory, budget: Budget, *, writes: bool = True
+    store: RunStore,
+    run: RunDirectory,
+    budget: Budget,
+    *,
+    writes: bool = True,
+    objects: UserObjects = NO_OBJECTS,
 ) -> JudgedRun:
     """Judge a stored run from its files; if ``writes``, store its verdict and write its report.
 
     Raises:
         BadInput, HistoryError: See ``analyze``.
     """
-    analysis = analyze(run, budget)
+    analysis = analyze(run, budget, objects=objects)
     stored = store_verdict(store, run, analysis) if writes else Stored(analysis=analysis)
     return JudgedRun(
         verdicts=stored.analysis.verdicts,

@@ -15,6 +15,7 @@ from hearsay.planning.system_file import (
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.parsing import read_options, settings_in
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import place_in, stock_name, workloads_of
 from hearsay.system_under_test.definition import (
     require_complete,
@@ -24,7 +25,7 @@ from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
 
 
-def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
+def with_defaults(typed: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
     """Return the options that the user gave (``typed``), plus the system's own defaults.
 
     The result always names a workload, because parsing ``--option`` depends on the workload.
@@ -33,7 +34,7 @@ def with_defaults(typed: Mapping[str, Any]) -> dict[str, Any]:
     chosen = {name: value for name, value in typed.items() if value is not None}
     name = chosen.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
-    system = with_settings(load_system(name), settings_in(chosen))
+    system = with_settings(load_system(name, objects), settings_in(chosen))
     require_complete(system)
     if name == BUILT_IN:  # Its simulator and its diagnoses read these two among the run's options.
         chosen |= {flag: it for flag, it in settings_in(chosen).items() if flag in ("bug", "reads")}

@@ -30,6 +30,7 @@ from hearsay.planning.system_file import (
 )
 from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.parsing import check_options
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
@@ -49,6 +50,7 @@ class RunSpec:
         checkers: The workload's checkers, set to the consistency model of the run.
         catalogue: The faults that the system supports.
         schedule: The faults of this run.
+        objects: What the user passed as objects; the check of the stored run needs them again.
     """
 
     options: RunOptions
@@ -57,6 +59,7 @@ class RunSpec:
     checkers: tuple[Checker, ...]
     catalogue: Catalogue
     schedule: Schedule
+    objects: UserObjects
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:
@@ -66,7 +69,9 @@ def live_options(seed: int, given: GivenOptions) -> RunOptions:
     return RunOptions(seed=seed, **given)
 
 
-def resolve(options: RunOptions, schedule: Schedule | None = None) -> RunSpec:
+def resolve(
+    options: RunOptions, schedule: Schedule | None = None, objects: UserObjects = NO_OBJECTS
+) -> RunSpec:
     """Load what ``options`` name, and check that it fits together.  This runs the user's code.
 
     Args:
@@ -76,12 +81,12 @@ def resolve(options: RunOptions, schedule: Schedule | None = None) -> RunSpec:
         BadInput: An option is wrong; the system or the workload cannot be loaded or is incomplete;
             or the system does not support a fault, or guarantees nothing that the workload tests.
     """
-    system = system_for(options)
+    system = system_for(options, objects)
     catalogue = catalogue_of(system)
     if schedule is None:
         options = apply_schedule(options, catalogue)
     check_options(options)
-    workload = workload_of(options)
+    workload = workload_of(options, objects)
     if schedule is None:
         schedule = plan_faults(options, catalogue)
     _check_system_fits(system, options)
@@ -97,6 +102,7 @@ def resolve(options: RunOptions, schedule: Schedule | None = None) -> RunSpec:
         checkers=checkers_of(options, workload),
         catalogue=catalogue,
         schedule=schedule,
+        objects=objects,
     )
 
 

@@ -25,6 +25,7 @@ from hearsay.runs.parsing import refuse_message_limit
 from hearsay.runs.project import file_named
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import absolute
 from hearsay.system_under_test.definition import (
     NETWORKS,
@@ -37,21 +38,23 @@ from hearsay.system_under_test.maelstrom import MaelstromNetwork
 from hearsay.system_under_test.system import System, overrides
 
 
-def load_catalogue(options: RunOptions) -> Catalogue:
+def load_catalogue(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Catalogue:
     """Return the faults of the system of ``options``.
 
     Raises:
         BadInput: The system cannot be loaded, or is incomplete.
     """
-    return catalogue_of(system_for(options))
+    return catalogue_of(system_for(options, objects))
 
 
-def load_system(where: str) -> System:
+def load_system(where: str, objects: UserObjects = NO_OBJECTS) -> System:
     """Return the system that ``where`` names.  This imports, and so runs, the user's code.
 
     Raises:
         BadInput: There is no such file, module or name, or it is not a ``System``.
     """
+    if objects.system is not None:
+        return objects.system
     if where in SYSTEMS:
         return _bundled(where)
     if where.isidentifier() and importlib.util.find_spec(where) is None:
@@ -83,9 +86,9 @@ def code_from(system: str | None, run: RunDirectory) -> dict[str, str | None]:
     return named
 
 
-def system_for(options: RunOptions) -> System:
+def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System:
     """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
-    system = with_settings(load_system(options.system), options.settings)
+    system = with_settings(load_system(options.system, objects), options.settings)
     require_complete(system)
     special = {
         "--bug": options.bug,

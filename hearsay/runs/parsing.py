@@ -14,6 +14,7 @@ from hearsay.machine.settings import machine_settings
 from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import (
     absolute,
     load_workload,
@@ -27,7 +28,7 @@ from hearsay.workloads.peers import meant_by
 READS: Final = ("linearizable", "local", "lease", "mixed")
 
 
-def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
+def read_options(typed: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
     """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
 
     Args:
@@ -58,7 +59,7 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
         preset = peer.settings
     elif isinstance(chosen, str):
         given["workload_place"] = absolute(chosen)
-        chosen = load_workload(given["workload_place"], settings_in(typed))
+        chosen = load_workload(given["workload_place"], settings_in(typed), objects)
         given["workload"] = chosen.name
     for option in OPTIONS.values():
         if option.field in given:

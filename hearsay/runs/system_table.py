@@ -26,7 +26,7 @@ class Entry:
         inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
         simulator: Its ``campaign.simulator.Simulator``.
         simulate: A function that makes one simulated run for ``hearsay.run``, from a store, the
-            given options and a seed.
+            given options, the ``UserObjects`` and a seed.
         simulated_faults: The ``Catalogue`` of the faults that its simulator injects.
         shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
             the exit code; or ``None`` if the failure does not show there.

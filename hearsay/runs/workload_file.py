@@ -23,6 +23,7 @@ from hearsay.checker.base import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
 from hearsay.runs.options import RunOptions
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
@@ -36,14 +37,14 @@ _SYSTEM: Final[Any] = System  # mypy refuses an abstract class as a ``type``.
 _LISTED: Final = re.compile(r"(?P<system>.+)\.workloads\[(?P<name>[^]]+)]")
 
 
-def workload_of(options: RunOptions) -> Workload:
+def workload_of(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Workload:
     """Return the workload that the options name.
 
     Raises:
         BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
     place = options.workload_place
-    chosen = options.workload if place is None else load_workload(place, options.settings)
+    chosen = options.workload if place is None else load_workload(place, options.settings, objects)
     with _named():
         return workload(chosen, options.workload_options)
 
@@ -63,18 +64,25 @@ def clients_of(options: RunOptions) -> ClientOptions:
         return clients(options.workload_options)
 
 
-def load_workload(place: str, settings: Mapping[str, Setting] | None = None) -> Workload:
+def load_workload(
+    place: str, settings: Mapping[str, Setting] | None = None, objects: UserObjects = NO_OBJECTS
+) -> Workload:
     """Return the workload at ``place``; ``settings`` are for the system that lists it.
 
     Raises:
         BadInput: There is no such workload, or it is incomplete.
     """
+    if objects.workload is not None:
+        return require_complete(objects.workload)
     file = place.rpartition(":")[0]
     if file.endswith(".py") and not Path(file).is_file():
         raise BadOption("--workload", f"{file}, which should define the workload, does not exist")
     if (listed := _LISTED.fullmatch(place)) is None:
         return require_complete(load(place, Workload, "--workload"))
-    system = with_settings(load(listed["system"], _SYSTEM, "--workload"), settings or {}, System)
+    system = objects.system
+    if system is None:
+        system = load(listed["system"], _SYSTEM, "--workload")
+    system = with_settings(system, settings or {}, System)
     found = workloads_of(system).get(listed["name"])
     if not isinstance(found, Workload):
         raise BadOption("--workload", f"{listed['system']} no longer lists {listed['name']!r}")

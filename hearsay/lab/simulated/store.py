@@ -64,7 +64,7 @@ def run_and_judge_simulated(
             verdicts=verdicts,
             history=simulated.history(),
             events=simulated.events,
-            _checkers=checkers_of(plan.options, workload_of(plan.options)),
+            _checkers=checkers_of(plan.options, workload_of(plan.options, plan.objects)),
         )
     record = record_of(
         plan.options,
@@ -76,4 +76,5 @@ def run_and_judge_simulated(
         campaign=campaign,
     )
     run = write_run(store, record, simulated)
-    return judge_run(store, run, Budget(deadline=deadline_after(check_seconds)))
+    budget = Budget(deadline=deadline_after(check_seconds))
+    return judge_run(store, run, budget, objects=plan.objects)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import signal
+from collections.abc import Iterator
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
@@ -82,7 +83,7 @@ def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) ->
 
 SCRIPT = """
 from hearsay import System
-from hearsay.base.loading import name_of, naming
+from hearsay.base.loading import name_of
 
 class Mine(System):
     connect = None
@@ -90,8 +91,7 @@ class Mine(System):
 outside = Mine()
 if __name__ == "__main__":
     inside = Mine()
-    with naming():
-        print(*(name_of(each, System, "system") for each in (outside, inside, Mine(), Mine)))
+    print(*(name_of(each, System, "system") for each in (outside, inside, Mine(), Mine)))
 """
 
 
@@ -185,3 +185,31 @@ def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: P
     again = hearsay_here(*shlex.split(run.command)[1:], cwd=tmp_path)
     assert again.returncode == 1
     assert run.signatures[0] in again.stdout
+
+
+@pytest.mark.usefixtures("stale_with_seed_2")
+@pytest.mark.parametrize("how", ["passed", "listed", "simulated"])
+def test_objects_that_no_import_finds_are_run_and_checked(tmp_path: Path, how: str) -> None:
+    class Reads(hearsay.Workload):
+        checkers = (lambda _: [hearsay.Anomaly("local", "always")],)
+
+        def calls(self, _: object) -> Iterator[hearsay.Call]:
+            while True:
+                yield hearsay.Read("x")
+
+    class Local(hearsay.System):
+        workloads = (Reads(),)
+
+        def command(self, _: hearsay.Node) -> list[str]:
+            return ["true"]
+
+        def connect(self, node: hearsay.Node) -> Any:
+            raise NotImplementedError
+
+    ways: dict[str, dict[str, Any]] = {
+        "passed": {"system": Local(), "workload": Reads},
+        "listed": {"system": Local},
+        "simulated": {"simulated": True, "workload": Reads()},
+    }
+    result = hearsay.run(**ways[how], faults="none", time=1, seed=1, store=tmp_path)
+    assert [anomaly.kind for anomaly in result.anomalies] == ["local"]

@@ -159,7 +159,7 @@ def test_options_that_are_given_come_before_those_of_another_tool() -> None:
 )
 def test_options_that_cannot_be_are_refused_by_name(options: RunOptions, problem: str) -> None:
     with pytest.raises(BadInput) as caught:
-        resolve(options)
+        workload_of(options)
     assert str(caught.value).startswith(problem)
 
 

@@ -28,7 +28,7 @@ from hearsay import (
     System,
 )
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import name_of, naming
+from hearsay.base.loading import name_of
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import ProcessId
 from hearsay.live import system as live_system
@@ -37,6 +37,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Role
 from hearsay.planning.defaults import with_defaults
+from hearsay.runs.user_objects import UserObjects
 from hearsay.system_under_test.nodes import nodes
 from hearsay.workloads.client_options import Contact
 
@@ -168,8 +169,8 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
 
 
 def nodes_of(typed: dict[str, int], system: System) -> object:
-    with naming():
-        return with_defaults({**typed, "system": name_of(system, System, "system")})["nodes"]
+    named = {**typed, "system": name_of(system, System, "system")}
+    return with_defaults(named, UserObjects(system=system))["nodes"]
 
 
 def test_roles_fix_the_number_of_nodes() -> None:
