@@ -1,0 +1,112 @@
+"""Keep the processes of a run: which are free, which wait for a call, and at which node."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from hearsay.base.names import Nanos
+from hearsay.driver.effects import CloseClient, Dispatch, OpenClient
+from hearsay.driver.in_flight import CallInFlight, CallsInFlight
+from hearsay.driver.options import DriverOptions
+from hearsay.driver.outbox import Outbox
+from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.cluster.event import Completed, Invoked
+from hearsay.histories.op import ProcessId
+from hearsay.workloads.generators.base import Invoke
+
+
+class ProcessPool:
+    """One process for each worker.  This class keeps the driver's laws 1 and 3.
+
+    Attributes:
+        free: The processes without a call in flight; the one that is idle longest comes first.
+        in_flight: The other processes, with their calls.
+        calls: All calls so far, in the order of their operations.
+        first_node: The number of the node that worker 0 contacts.
+    """
+
+    def __init__(self, options: DriverOptions, outbox: Outbox) -> None:
+        self.free: deque[ProcessId] = deque()
+        self.in_flight = CallsInFlight()
+        self.calls: list[Call] = []
+        self.first_node = 0
+        self._options = options
+        self._outbox = outbox
+        self._served = [0] * options.concurrency
+        self._all_busy_ns = 0
+        self._all_busy_since = Nanos(0)
+
+    @property
+    def next_op(self) -> int:
+        """Return the number that the next operation gets in the journal."""
+        return len(self.calls)
+
+    def contact(self, process: ProcessId) -> int:
+        """Return the number of the node that ``process`` contacts."""
+        worker = process % self._options.concurrency
+        return (self.first_node + worker) % self._options.nodes_count
+
+    def all_busy_ns(self, now: Nanos) -> int:
+        """Return for how long in total no process was free."""
+        return self._all_busy_ns + (0 if self.free else now - self._all_busy_since)
+
+    def open_all(self) -> None:
+        for worker in range(self._options.concurrency):
+            self._open(ProcessId(worker))
+
+    def reopen_all(self, first_node: int) -> None:
+        """Replace all processes, which must be free, by ones at the nodes from ``first_node``."""
+        self.first_node = first_node
+        for _ in range(self._options.concurrency):
+            self._replace(self.free.popleft())
+
+    def close_all(self) -> None:
+        """Close all clients; no call may be in flight."""
+        for process in self.free:
+            self._outbox.add(CloseClient(process))
+
+    def dispatch(self, invoke: Invoke, now: Nanos) -> None:
+        """Journal a call of a free process, and send it."""
+        process, call, op = invoke.process, invoke.call, self.next_op
+        self.free.remove(process)
+        if not self.free:
+            self._all_busy_since = now
+        deadline = Nanos(now + self._options.operation_timeout)
+        self.in_flight.add(process, CallInFlight(op, call, deadline))
+        self.calls.append(call)
+        self._outbox.journal(Invoked(time=now, op=op, process=process, call=call))
+        self._outbox.add(Dispatch(process, call))
+
+    def complete(self, process: ProcessId, outcome: Outcome, now: Nanos) -> None:
+        """Journal the end of a call, and free or retire its process."""
+        op = self.in_flight.pop(process).op
+        if not self.free:
+            self._all_busy_ns += now - self._all_busy_since
+        self._outbox.journal(Completed(time=now, op=op, process=process, outcome=outcome))
+        if isinstance(outcome, Indeterminate) or self._has_served(process):
+            self._replace(process)
+        else:
+            self.free.append(process)
+
+    def postpone(self, later: Callable[[Nanos], Nanos]) -> None:
+        """Move each deadline to ``later(deadline)``."""
+        waiting, self.in_flight = self.in_flight, CallsInFlight()
+        for process, it in waiting.items():
+            self.in_flight.add(process, CallInFlight(it.op, it.call, later(it.deadline)))
+
+    def _has_served(self, process: ProcessId) -> bool:
+        """Count a completed call; return whether its worker is now due to reconnect."""
+        if not self._options.reconnect_ops:
+            return False
+        worker = process % self._options.concurrency
+        self._served[worker] = (self._served[worker] + 1) % self._options.reconnect_ops
+        return self._served[worker] == 0
+
+    def _replace(self, process: ProcessId) -> None:
+        self._outbox.add(CloseClient(process))
+        self._open(ProcessId(process + self._options.concurrency))
+
+    def _open(self, process: ProcessId) -> None:
+        self._outbox.add(OpenClient(process, self.contact(process)))
+        self.free.append(process)
