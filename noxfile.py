@@ -34,6 +34,7 @@ WAITING = ("-n", str(cores() * 3 // 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 COMPILE = (PYTHON, "-m", "hearsay.compile_kernels")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
+LINT_IMPORTS = str(Path(PYTHON).parent / "lint-imports")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
 PROPERTIES = (
     "tests/nemesis",
@@ -232,13 +233,23 @@ def _apt_install(session: nox.Session, *packages: str) -> None:
 
 @nox.session
 def lint(session: nox.Session) -> None:
-    """Run ruff and mypy --strict; check for stale protos and files that do not belong in git."""
+    """Run ruff, import-linter and mypy --strict; check for stale protos and stray files in git."""
     _pip_install(session, "lint")
     session.run(PYTHON, "-m", "ruff", "format", "--check", ".")
     session.run(PYTHON, "-m", "ruff", "check", ".")
+    session.run(LINT_IMPORTS, "--no-cache", "importlinter.toml")
     session.run(PYTHON, "-m", "mypy", *TYPED, "tests", "noxfile.py")
     session.run(PYTHON, "-m", "hearsay.protos.generate", "--check")
     session.run(PYTHON, "-m", "tests.tidy.committed")
+
+
+@nox.session
+def lock(session: nox.Session) -> None:
+    """Write requirements.lock; versions stay, unless you add ``-- --upgrade-package NAME``."""
+    _pip_install(session, "lock")
+    sources = ("pyproject.toml", "--all-extras", "--group", "dev", "--python-version", "3.11")
+    output = ("-o", "requirements.lock", "--no-annotate", "--custom-compile-command", "nox -s lock")
+    session.run(PYTHON, "-m", "uv", "pip", "compile", "-q", *sources, *output, *session.posargs)
 
 
 @nox.session

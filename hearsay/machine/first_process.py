@@ -104,7 +104,7 @@ def _become_worker(job: dict[str, Any]) -> NoReturn:
 
 def _wait(worker: int, until_ns: int) -> bool:
     """Wait for that time, and bury orphans.  Return false if the worker ends or a program spins."""
-    while (left_ns := until_ns - time.monotonic_ns()) > 0:
+    while (left_ns := until_ns - time.monotonic_ns()) > 0:  # noqa: TID251  Virtual time.
         woken = signal.sigtimedwait(_WAKERS, left_ns / 1e9)
         if woken and woken.si_signo == signal.SIGUSR1:
             process = Path("/proc", (_KNOBS / "spinner").read_text().strip())

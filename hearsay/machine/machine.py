@@ -357,4 +357,4 @@ def await_start() -> None:
     """Wait for ``START_NS``.  What the function did before has no effect on its timing then."""
     gc.collect()
     collect_seldom()
-    time.sleep(max(0, START_NS - monotonic_ns()) / 1e9)
+    time.sleep(max(0, START_NS - monotonic_ns()) / 1e9)  # noqa: TID251  Virtual time.

@@ -60,7 +60,7 @@ def tgkill(pid: int, thread: int, number: int) -> None:
 def true_monotonic_ns() -> int:
     """Return the machine's monotonic time, even in a node whose clocks a fault has made wrong."""
     if _MACHINE != "x86_64":  # Only there can clocks be made wrong.
-        return time.monotonic_ns()
+        return time.monotonic_ns()  # noqa: TID251  This is the true clock.
     shown = (ctypes.c_long * 2)()
     _LIBC.syscall(_CLOCK_GETTIME, time.CLOCK_MONOTONIC, shown, TRUE_TIME)
     return int(shown[0] * 10**9 + shown[1])

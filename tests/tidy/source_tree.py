@@ -20,10 +20,7 @@ PACKAGES = (
     "protos",
     "tests",
 )
-LOOKED_AT = (
-    *(ast.FunctionDef, ast.AsyncFunctionDef, ast.Call),
-    *(ast.Import, ast.ImportFrom, ast.ExceptHandler),
-)
+LOOKED_AT = (ast.Call, ast.Import, ast.ImportFrom)
 
 
 @cache
@@ -42,7 +39,7 @@ def parsed(path: Path) -> ast.Module:
 
 @cache
 def nodes(path: Path) -> tuple[ast.AST, ...]:
-    """Return the AST nodes that style tests need: functions, calls, imports, handlers.
+    """Return the AST nodes that style tests need: calls and imports.
 
     The result is cached: walking every file takes a second, and half a dozen tests need it.
     """

@@ -153,7 +153,7 @@ def store(method: str, data: bytes) -> None:
 
 def use_clock() -> None:
     waits: dict[str, Callable[[float], object]] = {
-        "a sleep until a deadline": time.sleep,
+        "a sleep until a deadline": time.sleep,  # noqa: TID251  The clock is under test.
         "a sleep": lambda seconds: ctypes.CDLL(None).usleep(round(seconds * 1e6)),
         "a wait for a semaphore": threading.Event().wait,
     }

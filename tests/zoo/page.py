@@ -17,7 +17,7 @@ ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
         " Ruled out: our nodes repeat their position in every message, as the transcript"
         " lost_messages_stall_nothing checks.",
         "S25": "Bug: a node blocks in a sleep. Ruled out: our node's logic has no I/O or clock, and"
-        " a test in tests/tidy rejects time.sleep anywhere in Hearsay's source.",
+        " lint rejects time.sleep anywhere in Hearsay's source.",
         "S28": "Bug: nodes compare times from each other's clocks. Ruled out: our gossip carries no"
         " timestamps, and a node uses only its own clock to tell how long ago gossip arrived, as"
         " test_gossip.py checks.",
