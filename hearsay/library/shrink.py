@@ -27,6 +27,7 @@ from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
+from hearsay.live.run import EarlyEnd
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
@@ -215,6 +216,7 @@ class _Trials:
         self.failed: dict[Candidate, RunDirectory] = {}
         self.troubles: list[str] = []
         self.ending = "done"
+        self._is_late = False
         self._search = search
         self._seconds, self._runs_max, self._jobs = seconds, runs_max, jobs
         self._deadline = monotonic_seconds() + seconds
@@ -231,11 +233,10 @@ class _Trials:
         # One round more, since the trials under way must end first.
         measuring_s = trial_s * (math.ceil(self._search.measurements / self._jobs) + 1)
         if runs_left <= min(self._search.measurements, self._runs_max // 2):
-            self.ending = "reached the --runs limit"
+            self.ending, self._is_late = "reached the --runs limit", True
         elif self._deadline - monotonic_seconds() < min(measuring_s, self._seconds / 2):
-            self.ending = _NO_TIME
-        is_late = self.ending != "done"
-        if runs_left <= 0 or (trial := self._search.propose(is_late=is_late)) is None:
+            self.ending, self._is_late = _NO_TIME, True
+        if runs_left <= 0 or (trial := self._search.propose(is_late=self._is_late)) is None:
             raise StopIteration
         ends = monotonic_seconds() + trial.candidate.time_ns / 1e9 + self._overhead_s
         if self._jobs == 1 and ends > self._deadline:  # No other process could stop this trial.
@@ -303,7 +304,7 @@ class _Result:
 
 class _Unattended(RunWatcher):
     def judged(self, run: JudgedRun) -> None:
-        if run.incomplete is not None and run.incomplete.reason == "interrupted":
+        if run.incomplete is not None and run.incomplete.kind is EarlyEnd.INTERRUPTED:
             raise KeyboardInterrupt
 
 

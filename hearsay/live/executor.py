@@ -102,6 +102,8 @@ class LiveRun:
         self._failure: BaseException | None = None
         self._problem: str | None = None
         self._interrupts: set[str] = set()
+        self.is_signalled = False
+        """Whether the first interrupt of the run came from a signal."""
         self._stuck, self._has_warned = 0, False
         self._overload_due = 0
         self._starting: Collection[NodeId] = []
@@ -148,9 +150,15 @@ class LiveRun:
         return self._problem
 
     def interrupt(self, reason: str) -> None:
-        """Make no more calls, heal all faults, and finish.  A signal handler may call this."""
+        """Make no more calls, heal all faults, and finish."""
         self._interrupts.add(reason)
         self._tell(self._driver.interrupt(reason, self._clock.now()))
+
+    def interrupt_by_signal(self) -> None:
+        """Handle SIGINT or SIGTERM."""
+        if not self._interrupts:
+            self.is_signalled = True
+        self.interrupt("interrupted")
 
     def divert(self, work: Callable[[], Awaitable[None]]) -> None:
         """Begin and end no more calls or faults, but await ``work``, which must raise."""

@@ -10,6 +10,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from enum import Enum, auto
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -65,12 +66,26 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 
 
+class EarlyEnd(Enum):
+    INTERRUPTED = auto()
+    """SIGINT or SIGTERM came."""
+    USER_ERROR = auto()
+    """The user's code has a bug."""
+    ABORTED = auto()
+    """Hearsay ended the run: at a violation, or because a fault had a side effect."""
+
+
 @dataclass(frozen=True, slots=True)
 class Incomplete:
-    """The reason why a run ended early. Its exit code is ``code``, unless the verdict is worse."""
+    """Why a run ended early: ``reason`` is for people, and ``kind`` for decisions."""
 
     reason: str
-    code: ExitCode
+    kind: EarlyEnd
+
+    @property
+    def code(self) -> ExitCode:
+        """Return the run's exit code, which applies unless the verdict is worse."""
+        return ExitCode.BAD_INPUT if self.kind is EarlyEnd.USER_ERROR else ExitCode.INCONCLUSIVE
 
 
 async def run_live(
@@ -156,7 +171,7 @@ async def run_live(
                 journal.write(*observer.complaints())
         running.guarded.check()
     except SideEffect as error:
-        return Incomplete(str(error), ExitCode.INCONCLUSIVE)
+        return Incomplete(str(error), EarlyEnd.ABORTED)
     except NeedsHosts as error:
         raise BadOption("--system", str(error)) from error
     except (LiveError, ProxyUnavailable) as error:
@@ -170,8 +185,10 @@ async def run_live(
     if mistake := driver.mistake or (stopper and stopper.mistake):
         raise mistake
     if running.guarded.wrong is not None:
-        return Incomplete(running.guarded.wrong, ExitCode.BAD_INPUT)
-    return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
+        return Incomplete(running.guarded.wrong, EarlyEnd.USER_ERROR)
+    if problem is None:
+        return None
+    return Incomplete(problem, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
 
 
 def _report_to(live: LiveRun, running: LiveSystem, schedule: Schedule) -> None:
@@ -248,7 +265,7 @@ async def _interruptible(live: LiveRun) -> str | None:
         return await live.run()  # Only the main thread can handle signals.
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, live.interrupt, "interrupted")
+        loop.add_signal_handler(number, live.interrupt_by_signal)
     try:
         return await live.run()
     finally:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay.base.errors import EnvironmentFailure, ExitCode
+from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
@@ -25,7 +25,7 @@ from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.library import shrink
 from hearsay.library.judged_run import JudgedRun, judge_run
-from hearsay.live.run import Incomplete
+from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.disk import FlipBit, LosePower
@@ -148,7 +148,7 @@ def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) ->
 @pytest.mark.parametrize(
     "change",
     [
-        {"incomplete": Incomplete("a node could not be killed", ExitCode.INCONCLUSIVE)},
+        {"incomplete": Incomplete("a node could not be killed", EarlyEnd.ABORTED)},
         {"verdicts": {"linearizable": Inconclusive(Cause.CHECKER_CRASHED, "oops")}},
     ],
 )

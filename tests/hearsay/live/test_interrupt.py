@@ -11,13 +11,13 @@ from hearsay.live.run import _interruptible
 
 
 class _Run:
-    """A fake run that sends itself SIGINT, and then waits for ``interrupt`` to be called."""
+    """A fake run that sends itself SIGINT, and then waits for its handler to be called."""
 
     def __init__(self) -> None:
         self._reason = asyncio.get_running_loop().create_future()
 
-    def interrupt(self, reason: str) -> None:
-        self._reason.set_result(reason)
+    def interrupt_by_signal(self) -> None:
+        self._reason.set_result("interrupted")
 
     async def run(self) -> str:
         signal.raise_signal(signal.SIGINT)

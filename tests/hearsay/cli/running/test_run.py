@@ -14,7 +14,7 @@ from hearsay.base.errors import ExitCode
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
 from hearsay.library import run as library
-from hearsay.live.run import Incomplete
+from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
@@ -55,7 +55,7 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
     ("ending", "left"),
     [
         (None, ["data", "server.log"]),
-        (Incomplete("interrupted", ExitCode.INCONCLUSIVE), ["server.log"]),
+        (Incomplete("interrupted", EarlyEnd.INTERRUPTED), ["server.log"]),
         (KeyboardInterrupt(), ["server.log"]),
     ],
 )
@@ -92,7 +92,7 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
         (run.nodes / "n0" / "data").mkdir(parents=True)
         (run.nodes / "n0" / "server.log").write_text("ready")
         run.journal.write_text("")
-        return Incomplete("interrupted", ExitCode.INCONCLUSIVE)
+        return Incomplete("interrupted", EarlyEnd.INTERRUPTED)
 
     monkeypatch.setattr(library, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
