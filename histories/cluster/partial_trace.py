@@ -74,6 +74,7 @@ class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     learned_from: str | None = None
     source: str | None = None
     reason: str | None = None
+    violation: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,7 +12,7 @@ disk has confirmed the write.
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias, assert_never
+from typing import Final, Literal, TypeAlias, assert_never
 
 from msgspec import Struct
 
@@ -161,13 +161,20 @@ class Answered(TraceEvent, frozen=True, tag="answered"):
     sequence: int
 
 
-class Stopped(TraceEvent, frozen=True, tag="stopped"):
+ViolationCode: TypeAlias = Literal[
+    "commit-beyond-log", "truncate-committed", "truncate-compacted", "truncate-as-leader"
+]
+"""The assertions of a node about its log that diagnoses tell apart."""
+
+
+class Stopped(TraceEvent, frozen=True, omit_defaults=True, tag="stopped"):
     """The node stopped by its own decision: it was shut down, or an invariant was violated.
 
     Nothing follows until it has ``Booted`` again.
     """
 
     reason: str
+    violation: ViolationCode | None = None
 
 
 class SnapshotTaken(TraceEvent, frozen=True, tag="snapshot_taken"):
@@ -260,12 +267,6 @@ def describe_session(client: str, sequence: int) -> str:
 
 def describe_event(event: trace.NodeEvent) -> str:
     """Return an event in words, such as "appended entry 7 of term 2"."""
-    words = _describe(event)
-    # A partial trace need not give the term of an entry.
-    return words.replace(" of term 0", "") if hasattr(event, "index") else words
-
-
-def _describe(event: trace.NodeEvent) -> str:
     match event:
         case trace.Booted():
             how = ", after it lost its disk" if event.recovering else ""
@@ -283,7 +284,7 @@ def _describe(event: trace.NodeEvent) -> str:
         case trace.VoteTold(candidate=candidate, term=term):
             return f"sent its vote to {candidate} in term {term}"
         case trace.Appended(index=index, term=term):
-            return f"appended entry {index} of term {term}"
+            return f"appended entry {_entry(index, term)}"
         case trace.Truncated(from_index=index):
             return f"dropped entries from {index} on"
         case trace.Persisted():
@@ -295,22 +296,22 @@ def _describe(event: trace.NodeEvent) -> str:
         case trace.PositionTold():
             return f"told others that its log ends at {event.last_index} of term {event.last_term}"
         case trace.Committed(index=index, term=term, leader_term=None):
-            return f"learned that entries up to {index} of term {term} are committed"
+            return f"learned that entries up to {_entry(index, term)} are committed"
         case trace.Committed(index=index, term=term):
-            return f"counted a majority: entries up to {index} of term {term} are committed"
+            return f"counted a majority: entries up to {_entry(index, term)} are committed"
         case trace.Applied(index=index, term=term):
-            return f"applied entry {index} of term {term}"
+            return f"applied entry {_entry(index, term)}"
         case trace.Answered():
             return (
                 f"acknowledged write {event.sequence} of {event.client}:"
-                f" entry {event.index} of term {event.term}"
+                f" entry {_entry(event.index, event.term)}"
             )
         case trace.Stopped(reason=reason):
             return f"stopped: {reason}"
         case trace.SnapshotTaken(index=index, term=term):
-            return f"took a snapshot up to entry {index} of term {term}"
+            return f"took a snapshot up to entry {_entry(index, term)}"
         case trace.SnapshotInstalled(index=index, term=term):
-            return f"installed a snapshot up to entry {index} of term {term}"
+            return f"installed a snapshot up to entry {_entry(index, term)}"
         case trace.SourceChosen(source=source):
             return f"pulls from {source}" if source else "pulls from nobody"
         case trace.PullFailed(source=source, answered=answered):
@@ -320,3 +321,8 @@ def _describe(event: trace.NodeEvent) -> str:
             return f"now regards {', '.join(voters)} as the voters"
         case _:
             assert_never(event)
+
+
+def _entry(index: int, term: int) -> str:
+    # A partial trace need not give the term of an entry.
+    return f"{index} of term {term}" if term else str(index)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Final, assert_never
 
 from hearsay.base.names import Nanos
-from hearsay.histories.cluster.trace import UNSTAMPED, Stopped
+from hearsay.histories.cluster.trace import UNSTAMPED, Stopped, ViolationCode
 from hearsay.system_under_test.gossip_raft.core.messages import ClientRequest, Message, Unavailable
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, Record
@@ -146,7 +146,7 @@ class Host:
             self._proceed(node, now)
         except InvariantViolation as violation:
             # Violations are caught only here: stop this node and report it; other nodes go on.
-            self._end(f"invariant violated: {violation}")
+            self._end(f"invariant violated: {violation}", violation.code)
             if self._on_stopped is not None:
                 self._on_stopped(violation)
         except BaseException as error:
@@ -209,9 +209,9 @@ class Host:
             self._time_passed = False
             node.tick(now)
 
-    def _end(self, reason: str) -> None:
+    def _end(self, reason: str, violation: ViolationCode | None = None) -> None:
         self._node = None
-        self._recorder.record((Stopped(UNSTAMPED, reason=reason),))
+        self._recorder.record((Stopped(UNSTAMPED, reason=reason, violation=violation),))
 
     def _durable(self) -> None:
         if self._node is not None:  # Otherwise the host was stopped during the sync.

@@ -141,7 +141,7 @@ class Surroundings:
             case "leader completeness" | "acknowledged entries are kept":
                 found = self._careless_votes(node, at)
             case "unexpected death":
-                found = self._cause_of_death(anomaly, node, at)
+                found = self._cause_of_death(node, at)
             case "a node falls behind" | "nothing is committed":
                 found = self._held_up(anomaly, at)
             case _:
@@ -226,14 +226,15 @@ class Surroundings:
             UP_TO_DATE,
         )
 
-    def _cause_of_death(self, anomaly: Anomaly, node: str, at: int) -> Diagnosis:
+    def _cause_of_death(self, node: str, at: int) -> Diagnosis:
         run = self._run
         booted = max((b.at for b in self._life.boots if b.node == node and b.at <= at), default=0)
         if said := died_restarting(self._faults, node, booted, at):
             return Diagnosis(said)
         source = run.source(node, at)
+        violation = next((stop.violation for stop in run.events(node, Stopped, booted, at)), None)
         # The explanations below apply only if an assertion about the log stopped the node.
-        if not source or " log" not in anomaly.explanation:
+        if not source or violation is None:
             return NOTHING
         index, term = run.last_entry(node, at)
         for snapshot in run.events(node, SnapshotInstalled, booted, at):
@@ -250,9 +251,9 @@ class Surroundings:
         said = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
         if lost := latest_hit(self._faults, Effect.FORGETS, source, at):
             said += f"; {source} had lost its disk ({lost})"
-        if "would commit" in anomaly.explanation:
+        if violation == "commit-beyond-log":
             return Diagnosis(said, rule=rule_broken_by("commit point within the log"))
-        is_needless = "would delete" in anomaly.explanation and their_term <= term
+        is_needless = violation == "truncate-committed" and their_term <= term
         return Diagnosis(said, rule=NEWER_ONLY if is_needless else "")
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple, NewType, TypeAlias
 
 from hearsay.base.names import Nanos, NodeId
+from hearsay.histories.cluster.trace import ViolationCode
 
 ClientId = NewType("ClientId", str)
 Term = NewType("Term", int)
@@ -20,6 +21,10 @@ NEVER: Final = Nanos(2**63 - 1)
 
 class InvariantViolation(AssertionError):
     """The node reached a state that the protocol rules out. The core never catches this error."""
+
+    def __init__(self, message: str, code: ViolationCode | None = None) -> None:
+        super().__init__(message)
+        self.code = code
 
 
 class Position(NamedTuple):

@@ -159,7 +159,8 @@ class Log:
         if keep < self.base.index:
             raise InvariantViolation(
                 f"cannot truncate the log after entry {keep}: it is already compacted up to entry"
-                f" {self.base.index}"
+                f" {self.base.index}",
+                code="truncate-compacted",
             )
         del self._entries[keep - self.base.index :]
         del self._positions[keep - self.base.index + 1 :]

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from hearsay.base.names import SECOND, Nanos
+from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -16,6 +17,7 @@ from hearsay.histories.cluster.trace import (
     SourceChosen,
     Stopped,
     TermAdopted,
+    ViolationCode,
     Voted,
 )
 from hearsay.histories.history import FaultWindow
@@ -82,18 +84,30 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
         (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
         (violation("no leader"), "nobody stood for election from 0.000 s to 3.000 s"),
-        (
-            violation("unexpected death", "n0 would delete its log"),
-            "n0, a leader, pulled entries from n1, whose log ended at entry 7",
-        ),
         (violation("unexpected death", "out of memory"), ""),
     ],
-    ids=["two votes", "behind", "role", "assertion", "other death"],
+    ids=["two votes", "behind", "role", "other death"],
 )
 def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
     assert Surroundings([], TRACES).explain(found).said == expected
     # Times of nodes with wrong clocks cannot be compared.
     assert Surroundings([fault("clock:bump", "n1")], TRACES).explain(found).said == ""
+
+
+@pytest.mark.parametrize(
+    ("code", "rule"),
+    [
+        ("commit-beyond-log", rule_broken_by("commit point within the log")),
+        ("truncate-as-leader", ""),
+    ],
+)
+def test_a_death_is_explained_by_the_code_in_the_trace(code: ViolationCode, rule: str) -> None:
+    traces = TRACES | {"n0": [*TRACES["n0"], Stopped(3 * SECOND, "any text", code)]}
+    death = violation("unexpected death")
+    found = Surroundings([], traces).explain(death)
+    assert found.said == "n0, a leader, pulled entries from n1, whose log ended at entry 7"
+    assert found.rule == rule
+    assert Surroundings([fault("clock:bump", "n1")], traces).explain(death).said == ""
 
 
 def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
