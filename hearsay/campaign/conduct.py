@@ -430,9 +430,7 @@ def sweep(store: Path, campaign: str, findings: Findings) -> int:
     with closing(RunIndex(store)) as index:
         index.refresh()
         found = index.search(RunFilter(campaign=campaign))
-    # A run that could not start has no verdict, but the error points to its logs.
-    said = "\n".join(ran.sentence for ran in findings.ran.values())
-    orphans = [run.name for run in found if run.name not in findings.runs and run.name not in said]
+    orphans = [run.name for run in found if run.name not in findings.runs]
     for name in orphans:
         RunStore(store).forget(RunDirectory(store / name))
     return len(orphans)

@@ -148,6 +148,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         impact: What the faults of a live run did.
         is_bad_input: True if it could not be run for a mistake in the user's code or options.
+        logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.
         at: The age of the campaign in seconds when this result came.
         checked: The checkers that came to a verdict on the system.
         invariants: The invariants that were checked.
@@ -167,6 +168,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     effective: tuple[str, ...] = ()
     impact: Impact | None = None
     is_bad_input: bool = False
+    logs: str = ""
     at: float = 0.0
     checked: tuple[str, ...] = ()
     invariants: tuple[str, ...] = ()
@@ -307,6 +309,7 @@ class Findings:
     def runs(self) -> frozenset[str]:
         """Return the names of all runs that the records refer to."""
         named = [one.run for one in self.ran.values()]
+        named += [one.logs for one in self.ran.values()]
         named += [one.run for attempts in self.again.values() for one in attempts]
         named += [one.run for one in self.shrunk.values()]
         return frozenset(filter(None, named))

@@ -10,7 +10,7 @@ import math
 import signal
 import traceback
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,7 @@ from typing import Final, assert_never
 from msgspec import structs
 
 from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode, HearsayError
+from hearsay.base.names import Nanos
 from hearsay.base.operating_system import cores, idle_seconds
 from hearsay.base.wall_clock import RunClock, monotonic_seconds
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
@@ -44,7 +45,8 @@ from hearsay.histories.quantities import format_count
 from hearsay.library.judged_run import JudgedRun
 from hearsay.library.run import RunWatcher, make_run
 from hearsay.library.shrink import shrink_live
-from hearsay.planning.resolve import resolve
+from hearsay.live.executor import Watcher
+from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.report.text import failure_lines
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
@@ -75,13 +77,13 @@ def perform(place: WorkerSettings, item: Item) -> Record:
         EnvironmentFailure: This worker cannot find the campaign in the run store.
     """
     require_store(place)
-    clock = RunClock()
+    clock, watcher = RunClock(), _Unattended()
     try:
         match item:
             case Run(task=task):
-                return _ran(place, task, _do(place, task, item.seconds), clock)
+                return _ran(place, task, _do(place, task, watcher, item.seconds), clock)
             case RunAgain(task=task):
-                return _ran_again(item, _do(place, task), clock)
+                return _ran_again(item, _do(place, task, watcher), clock)
             case Shrink():
                 return _shrink(place, item, clock)
             case Watch(bug=bug):
@@ -89,12 +91,15 @@ def perform(place: WorkerSettings, item: Item) -> Record:
             case _:
                 assert_never(item)
     except BadInput as error:
-        record = failure_record(item, f"{error}", _seconds(clock))
-        return structs.replace(record, is_bad_input=True) if isinstance(record, Ran) else record
+        problem, is_bad_input = str(error), True
     except (HearsayError, HistoryError, OSError) as error:
-        return failure_record(item, f"{error}", _seconds(clock))
+        problem, is_bad_input = str(error), False
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
-        return failure_record(item, _crash(error), _seconds(clock))
+        problem, is_bad_input = _crash(error), False
+    record = failure_record(item, problem, _seconds(clock))
+    if isinstance(record, Ran):
+        return structs.replace(record, is_bad_input=is_bad_input, logs=_name(watcher.directory))
+    return record
 
 
 def require_store(place: WorkerSettings) -> None:
@@ -147,12 +152,23 @@ def _crash(error: Exception) -> str:
 
 
 class _Unattended(RunWatcher):
+    directory: RunDirectory | None = None
+    """The directory of the live run, once it has one."""
+
+    def running(
+        self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]
+    ) -> AbstractContextManager[Watcher]:
+        self.directory = run
+        return super().running(spec, run, now)
+
     def judged(self, run: JudgedRun) -> None:
         if run.incomplete is not None and run.exit_code is ExitCode.BAD_INPUT:
             raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
 
 
-def _do(place: WorkerSettings, task: Task, seconds_left: float | None = None) -> JudgedRun:
+def _do(
+    place: WorkerSettings, task: Task, watcher: RunWatcher, seconds_left: float | None = None
+) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
         store, spec = _store(place), resolve(task.options())
@@ -162,9 +178,7 @@ def _do(place: WorkerSettings, task: Task, seconds_left: float | None = None) ->
             overtime_s = min(recovery_timeout_s(spec.system), OVERTIME_MAX_S)
             limit_s = min(limit_s, max(seconds_left, planned_s) + overtime_s)
         with _interrupting_after(limit_s):
-            done = make_run(
-                store, spec, _Unattended(), check_seconds=seconds, campaign=place.campaign
-            )
+            done = make_run(store, spec, watcher, check_seconds=seconds, campaign=place.campaign)
         if done and not keep and done.directory is not None:
             store.forget(done.directory)
             return replace(done, directory=None, report=None)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import assert_never
 
 import pytest
+from msgspec import structs
 from msgspec.structs import replace
 
 from hearsay.campaign.conduct import KNOWN_KEPT, Conductor, open_campaign, sweep
@@ -303,7 +304,7 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
 
 def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
     failed = stored(tmp_path, RunOptions(seed=3), None)
-    error = ran(0, "environment", sentence=f"n0 was not ready; see {failed.path}/server.log")
+    error = structs.replace(ran(0, "environment"), logs=f"register/{failed.path.name}")
     assert sweep(tmp_path, "nightly/1", findings(error)) == 0
     assert sweep(tmp_path, "nightly/1", findings()) == 1
 

@@ -260,8 +260,9 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     place = jobs.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
-    monkeypatch.setattr(work, "make_run", broken)
+    monkeypatch.setattr("hearsay.library.run.run_live", broken)
     ran = work.perform(place, jobs.Run(task=Task(number=0, live=True, seed=1, given={})))
     assert isinstance(ran, Ran)
     assert ran.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence
+    assert (tmp_path / ran.logs / "run.json").is_file()
