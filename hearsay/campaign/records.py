@@ -140,6 +140,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         verdict: "valid", "invalid", "inconclusive", ``KNOWN``, ``NO_EFFECT``, ``TOLERATED``, or
             "environment" if it could not be run.
         sentence: The verdict as a sentence.
+        description: The same without the word for the verdict; empty if it could not be run.
         cause: Why the run could not be made or judged, if so: an error, or "time limit".
         found: The signatures that are not known, in order of appearance.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
@@ -160,6 +161,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     task: int
     verdict: str
     sentence: str
+    description: str = ""
     found: tuple[str, ...]
     faults: tuple[str, ...]
     run: str

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from enum import Enum
 from importlib import metadata
 from pathlib import Path
@@ -61,8 +62,16 @@ class FailedRun(Struct, frozen=True, kw_only=True):
     title: str
     verdict: str
     sentence: str
+    description: str = ""
     run: str
     command: str
+
+
+@dataclass(frozen=True, slots=True)
+class Doubt(Inconclusive):
+    """A reason why a campaign cannot be valid; ``headline`` abridges a long ``detail``."""
+
+    headline: str = ""
 
 
 class FailureGroup(Struct, frozen=True, kw_only=True):
@@ -175,7 +184,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     impact: Impact = Impact()
     checked: dict[str, int]
     invariants: tuple[str, ...]
-    doubts: tuple[Inconclusive, ...] = ()
+    doubts: tuple[Doubt, ...] = ()
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[Cell, ...]
@@ -273,7 +282,7 @@ def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
     ]
 
 
-def _exit_code(findings: Findings, doubts: Iterable[Inconclusive]) -> ExitCode:
+def _exit_code(findings: Findings, doubts: Iterable[Doubt]) -> ExitCode:
     """Return the campaign's exit code: the worst of its doubts, and of the runs not tolerated."""
     codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict in CODES]
     codes += [ExitCode.VALID for ran in findings.ran.values() if ran.verdict == KNOWN]
@@ -286,23 +295,21 @@ def _doubts(
     findings: Findings,
     ending: Ending,
     table: Sequence[Cell],
-) -> Iterator[Inconclusive]:
+) -> Iterator[Doubt]:
     if ending is Ending.INTERRUPTED:
-        yield Inconclusive(Cause.INTERRUPTED, "the campaign was interrupted")
-    gaps = (
-        *_missing_failovers(record.choices, tasks, findings),
-        *_gaps(table, record.spec.no_effect_percent),
-    )
-    yield from (Inconclusive(Cause.LITTLE_TESTED, gap) for gap in gaps)
+        yield Doubt(Cause.INTERRUPTED, "the campaign was interrupted")
+    yield from _missing_failovers(record.choices, tasks, findings)
+    gaps = _gaps(table, record.spec.no_effect_percent)
+    yield from (Doubt(Cause.LITTLE_TESTED, gap) for gap in gaps)
     canary = findings.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
-        yield Inconclusive(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+        yield Doubt(Cause.SELF_TEST_FAILED, f"the self-test {what}")
 
 
 def _missing_failovers(
     choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
-) -> Iterator[str]:
+) -> Iterator[Doubt]:
     attempts: dict[str, list[FailoverAttempt]] = {}
     for ran in findings.ran.values():
         if ran.impact is not None:
@@ -313,7 +320,9 @@ def _missing_failovers(
             attempts.setdefault(system, []).extend(ran.impact.attempts)
     for system, made in attempts.items():
         if message := missing_failover(made):
-            yield f"no failover was tested: in {system}, {message}"
+            headline = "no failover was tested"
+            detail = f"{headline}: in {system}, {message}"
+            yield Doubt(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
 def _gaps(table: Sequence[Cell], no_effect_percent: float) -> Iterator[str]:
@@ -426,6 +435,7 @@ def _failure(ran: Ran, task: Task) -> FailedRun:
         title=task.title,
         verdict=ran.verdict,
         sentence=ran.sentence,
+        description=ran.description,
         run=ran.run,
         command=task.command(),
     )

@@ -40,7 +40,7 @@ def sentence(summary: Summary) -> str:
     if known:
         said = f"Nothing new was found in {done}; {known:,} of them failed in a known way"
     if summary.doubts:  # The warnings have the details, which may quote the user's own words.
-        return f"{said}, but {summary.doubts[0].detail.partition(': ')[0]}."
+        return f"{said}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
     if few := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
         said += f"; {few:,} of them proved nothing"
     return f"{said}."

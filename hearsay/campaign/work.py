@@ -50,7 +50,7 @@ from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.report.text import failure_lines
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.runs.verdict_file import anomalies, sentence
+from hearsay.runs.verdict_file import anomalies, describe_verdict, sentence
 from hearsay.runs.workers import Pool
 from hearsay.shrinking.reproduction import describe_size
 from hearsay.system_under_test.definition import recovery_timeout_s
@@ -226,10 +226,12 @@ def _cause(done: JudgedRun) -> str:
 
 def _ran(place: WorkerSettings, task: Task, done: JudgedRun, clock: RunClock) -> Ran:
     decided = {name: it for name, it in done.verdicts.items() if not isinstance(it, Inconclusive)}
+    early_end = f" ({done.incomplete.reason})" if done.incomplete else ""
     ran = Ran(
         task=task.number,
         verdict=verdict_in_campaign(done, task),
-        sentence=done.sentence + (f" ({done.incomplete.reason})" if done.incomplete else ""),
+        sentence=done.sentence + early_end,
+        description=describe_verdict(done.overall) + early_end,
         cause=_cause(done),
         found=(),
         faults=done.faults,
@@ -265,11 +267,19 @@ def with_findings(ran: Ran, task: Task, done: JudgedRun, entries: Sequence[Known
         verdict = verdict_in_campaign(rest, task)
         if not rest.verdicts or verdict in (NO_EFFECT, TOLERATED):
             return structs.replace(ran, verdict=KNOWN)
-        return structs.replace(ran, verdict=verdict, sentence=rest.sentence, cause=_cause(rest))
+        return structs.replace(
+            ran,
+            verdict=verdict,
+            sentence=rest.sentence,
+            description=describe_verdict(rest.overall),
+            cause=_cause(rest),
+        )
+    overall = combine(new.values())
     lines = failure_lines(new, done.history, "see the report")
     return structs.replace(
         ran,
-        sentence=sentence(combine(new.values())),
+        sentence=sentence(overall),
+        description=describe_verdict(overall),
         found=signatures(new),
         evidence=tuple(lines),
     )

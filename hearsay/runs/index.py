@@ -28,7 +28,7 @@ from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.peers import PEERS
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
-LAYOUT: Final = 5
+LAYOUT: Final = 6
 """The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
 NOT_JUDGED: Final = "not judged"
@@ -54,6 +54,7 @@ class RunSummary:
         name: The run's place below the store: "register/20261128T101010Z-7".
         verdict: One of ``WORDS``.
         sentence: The verdict as a sentence, or why the run cannot be read.
+        description: The same without the word for the verdict.
         found: "checker: kind" for each kind of anomaly.
         system: The system that was tested; empty for the built-in cluster.
         bug: The bug of the zoo that its nodes had; empty for correct nodes.
@@ -72,6 +73,7 @@ class RunSummary:
     simulated: bool
     verdict: str
     sentence: str
+    description: str
     found: tuple[str, ...]
     campaign: str
     size: int
@@ -125,6 +127,7 @@ class _Judgement(Struct, frozen=True):
 
     verdict: str
     sentence: str
+    description: str = ""
     checkers: tuple[_Checked, ...] = ()
 
 
@@ -362,6 +365,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             simulated=False,
             verdict=UNREADABLE,
             sentence=str(error),
+            description=str(error),
             found=(),
             campaign="",
             size=size,
@@ -380,6 +384,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         simulated=record.is_simulated,
         verdict=judgement.verdict,
         sentence=judgement.sentence,
+        description=judgement.description or judgement.sentence,  # Older runs have none.
         found=_found(judgement.checkers),
         campaign=record.campaign,
         size=size,

@@ -57,6 +57,7 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     schema_version: int
     verdict: str
     sentence: str
+    description: str = ""
     signatures: tuple[str, ...] | UnsetType = UNSET
     warnings: tuple[str, ...] = ()
     metrics: dict[str, Metric] | UnsetType = UNSET
@@ -70,16 +71,21 @@ def word(verdict: Verdict) -> str:
 
 def sentence(verdict: Verdict) -> str:
     """Return the verdict as one sentence."""
+    return f"{word(verdict).capitalize()}: {describe_verdict(verdict)}"
+
+
+def describe_verdict(verdict: Verdict) -> str:
+    """Return what was found, without the word for the verdict."""
     match verdict:
         case Valid(holds=holds):
-            return f"Valid: {holds or 'no violation found'}."
+            return f"{holds or 'no violation found'}."
         case Invalid(anomalies=(first, *rest), more=more):
             others = f" ({len(rest) + more:,} more)" if rest else ""
-            return f"Invalid: {verdict.loss and f'{verdict.loss}. '}{headline_of(first)}{others}"
+            return f"{verdict.loss and f'{verdict.loss}. '}{headline_of(first)}{others}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):
-            return f"Inconclusive: {cause.value}: {detail}"
+            return f"{cause.value}: {detail}"
         case _:
             assert_never(verdict)
 
@@ -104,6 +110,7 @@ def encode_verdicts(
         schema_version=SCHEMA_VERSION,
         verdict=word(whole),
         sentence=sentence(whole),
+        description=describe_verdict(whole),
         signatures=signatures(verdicts) or UNSET,
         warnings=warnings,
         metrics=dict(metrics) or UNSET,

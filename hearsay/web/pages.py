@@ -24,7 +24,7 @@ from hearsay.runs.index import NOT_JUDGED, UNREADABLE
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.verdict_file import read_verdicts, sentence, word
+from hearsay.runs.verdict_file import describe_verdict, read_verdicts, word
 from hearsay.web.progress import is_under_way
 
 JOURNAL_BYTES_MAX: Final = 64 << 20
@@ -48,7 +48,7 @@ class RunPage:
     name: str
     title: str
     verdict: str
-    sentence: str
+    description: str
     diagnosis: str
     record: RunRecord | None
     configuration: Mapping[str, str]
@@ -83,7 +83,7 @@ def page_of(run: RunDirectory) -> RunPage:
         name=f"{run.path.parent.name}/{run.path.name}",
         title=run.path.name,
         verdict=_word(verdict, problems),
-        sentence=_sentence(verdict, problems, under_way=under_way),
+        description=_description(verdict, problems, under_way=under_way),
         diagnosis=verdict.anomalies[0].diagnosis if isinstance(verdict, Invalid) else "",
         record=record,
         configuration={} if record is None else _configuration(record),
@@ -141,11 +141,11 @@ def _word(verdict: Verdict | None, problems: list[str]) -> str:
     return UNREADABLE if problems else NOT_JUDGED
 
 
-def _sentence(verdict: Verdict | None, problems: list[str], *, under_way: bool) -> str:
+def _description(verdict: Verdict | None, problems: list[str], *, under_way: bool) -> str:
     if isinstance(verdict, Valid):
         return "No violation was found."  # The page lists what each checker saw.
     if verdict is not None:
-        return sentence(verdict)
+        return describe_verdict(verdict)
     if problems:
         return problems[0]
     if under_way:

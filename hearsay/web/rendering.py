@@ -9,7 +9,6 @@ from jinja2 import Environment
 
 from hearsay.histories.quantities import describe_duration
 from hearsay.report import page
-from hearsay.runs.index import WORDS
 
 STYLE: Final = "hearsay.css"
 
@@ -26,15 +25,9 @@ def static(name: str) -> str:
 
 @cache
 def _environment() -> Environment:
-    made = page.environment("hearsay.web", seconds=_seconds, happened=_happened)
+    made = page.environment("hearsay.web", seconds=_seconds)
     made.globals["style"] = static(STYLE)
     return made
-
-
-def _happened(sentence: str) -> str:
-    """Remove a leading verdict, such as "Invalid: ", because pages show the verdict separately."""
-    word, _, rest = sentence.partition(": ")
-    return rest if rest and word.lower() in WORDS else sentence
 
 
 def _seconds(seconds: float) -> str:

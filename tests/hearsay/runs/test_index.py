@@ -127,6 +127,7 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
         simulated=False,
         verdict="invalid",
         sentence="Invalid: n1 forgot 7 · lost update",
+        description="n1 forgot 7 · lost update",
         found=("checker: lost update",),
         campaign="",
         size=run.size,
