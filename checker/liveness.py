@@ -25,6 +25,7 @@ from hearsay.histories.cluster.fault_effects import may_forget
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, without_numbers
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 from hearsay.histories.quantities import by_number, join_names, seconds
+from hearsay.histories.services import TIMED_OUT
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
@@ -135,7 +136,7 @@ def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     else:
         when += ", but such calls could not be tried until the recovery time-out"
     details = [f"the last calls ended with: {reason}" for reason in reasons]
-    if any(reason.startswith("no answer in") for reason in reasons):
+    if any(reason.startswith(TIMED_OUT) for reason in reasons):
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",

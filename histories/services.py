@@ -30,6 +30,11 @@ HANG_MIN_NS: Final = SECOND // 2
 """A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
 CONNECT_HUNG: Final = "no connection within"
 """How the reason of a ``Failed`` begins if the node has left the client waiting to connect."""
+TIMED_OUT: Final = "no answer in"
+"""How the reason of an ``Indeterminate`` begins if the driver has given up on the call.
+
+It is a code in the format of the journal: stored runs depend on it.
+"""
 
 _STOCK: Final = frozenset(get_args(StockCall))
 _READS: Final = frozenset({Read, Contains, Poll, ListCommitted})

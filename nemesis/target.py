@@ -156,7 +156,8 @@ def resolve(
             found, note = _in_chain(target, nodes, leader, sources)
             if not found:
                 follower = _follower(nodes, leader, rng)
-                instead = "a follower" if follower.note == "follower" else follower.note
+                is_follower = leader is not None and leader not in follower.nodes
+                instead = "a follower" if is_follower else follower.note
                 return Resolved(follower.nodes, f"no {note}: {instead}")
             return Resolved((rng.choice(found),), note)
         case AnyNode():

@@ -202,13 +202,13 @@ def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpe
         raise BadInput(f"{asked.of_transactions[0]} needs a workload of transactions, not a model")
     if may_be_model and (is_code or name in MODELS) and not asked.of_transactions:
         spec = replace(_by_model(name, asked), is_default=asked.model is None)
-        return _begun_with(asked, spec)
+        return spec if name == SEMAPHORE else _begun_with(asked, spec)
     return _begun_with(asked, _by_workload(name, asked, opened))
 
 
 def _begun_with(asked: CheckOptions, spec: CheckSpec) -> CheckSpec:
     """Return ``spec`` with the objects' initial values set from ``--initial``, if given."""
-    if asked.initial is None or spec.name == f"--model {SEMAPHORE}":
+    if asked.initial is None:
         return spec
     if (own := spec.own_model) is not None:
         try:

@@ -182,16 +182,16 @@ GUARANTEES: Final = {
     "counter": "the sums agree with the additions",
     "echo": "every echo is what was sent",
     "insert": "no key was inserted twice",
-    "kafka": "no message was lost, doubled or reordered",
+    "kafka": "no message was {lost}, doubled or reordered",
     "linearizable": "the history is linearizable",
-    "log": "no entry was lost, doubled or reordered",
+    "log": "no entry was {lost}, doubled or reordered",
     "long-fork": "reads agree on the order of writes",
     "monotonic": "no number went back",
     "sequential": "reads see keys in the order of writing",
     "session-guarantees": "the four session guarantees hold on each key",
-    "set": "no element was lost or invented",
-    "set-full": "no element was lost or invented",
-    "total-queue": "no element was lost or invented",
+    "set": "no element was {lost} or invented",
+    "set-full": "no element was {lost} or invented",
+    "total-queue": "no element was {lost} or invented",
     "unique-ids": "no identifier was given out twice",
     "watch": "watches saw events in order, without gaps",
     # These only support the checker of a workload, which speaks for them.
@@ -200,7 +200,7 @@ GUARANTEES: Final = {
     "replication": "",
     "vacuity": "",
 }
-"""The guarantee of each stock checker, by its name."""
+"""The guarantee of each stock checker, by its name; ``with_guarantee`` fills in ``{lost}``."""
 
 _CONDITIONS: Final = {
     Condition.SEQUENTIAL: "the history is sequentially consistent",
@@ -212,23 +212,25 @@ _CONDITIONS: Final = {
 
 def with_guarantee(verdict: Verdict, checker: Checker) -> Verdict:
     """Return ``verdict``; if it is valid, with what holds and how much was seen of it."""
-    if not isinstance(verdict, Valid) or not (guarantee := _guarantee(checker)):
+    if not isinstance(verdict, Valid):
         return verdict
-    if verdict.observed.left_out_in_words:  # What nobody read may be lost.
-        guarantee = guarantee.replace("was lost", "was found lost")
+    # What nobody read may be lost.
+    lost = "found lost" if verdict.observed.left_out_in_words else "lost"
+    if not (guarantee := _guarantee(checker, lost)):
+        return verdict
     what = verdict.observed.what
     noun = re.search(r"\w+s\b", what)  # The note has the whole phrase: "reads that saw a value".
     seen = counted_phrase(verdict.observed.used, noun[0] if noun else what)
     return replace(verdict, holds=f"{guarantee} ({seen} checked)")
 
 
-def _guarantee(checker: Checker) -> str:
+def _guarantee(checker: Checker, lost: str) -> str:
     # Two classes are known by their fields, because importing them would load numpy.
     match checker:
         case _ if not _is_stock(checker):
             return f"{checker.name} found no violation"
         case _ if wrapped := getattr(checker, "checker", None):  # ``FromAnyBeginning``
-            return _guarantee(wrapped)
+            return _guarantee(wrapped, lost)
         case TransactionChecker(models=models):
             *others, last = map(model_named, models)
             if others:
@@ -239,11 +241,13 @@ def _guarantee(checker: Checker) -> str:
         case WeakerChecker(condition=condition):
             return _CONDITIONS[condition]
         case _ if getattr(checker, "linearizable", False):  # ``SetFullChecker``
-            return "no element was lost, stale or invented"
+            return f"no element was {lost}, stale or invented"
         case TotalQueueChecker(exactly_once=True):
-            return "no element was lost, doubled or invented"
+            return f"no element was {lost}, doubled or invented"
+        case _ if checker.name in GUARANTEES:
+            return GUARANTEES[checker.name].format(lost=lost)
         case _:
-            return GUARANTEES.get(checker.name, f"{checker.name} found no violation")
+            return f"{checker.name} found no violation"
 
 
 def _is_stock(checker: Checker) -> bool:

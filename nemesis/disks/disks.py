@@ -40,6 +40,7 @@ from hearsay.system_under_test.nodes.logs import LogFollower, LoggedLine, LogWat
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Attachment, Launch, Nodes
 from hearsay.system_under_test.processes.child import ChildProcess, Death
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.own import LOG_PREFIX
 from hearsay.system_under_test.system import overrides
 
 REFUSAL_MAX_S: Final = 10.0
@@ -430,5 +431,5 @@ def _short(what: str, lines: Sequence[str]) -> str:
     ``what`` is the first part. The second is the last line that the node itself wrote among
     ``lines``, an excerpt of its log.
     """
-    node_lines = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
+    node_lines = [line.strip() for line in lines if not line.strip().startswith(LOG_PREFIX)]
     return ": ".join((what, *(message_of(line)[:_LINE_MAX] for line in node_lines[-1:])))

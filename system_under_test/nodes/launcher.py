@@ -28,7 +28,13 @@ from typing import Final, NoReturn
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.hand_over import sign_off, submit
 from hearsay.system_under_test.processes.linux import as_user, call_libc, pidfd_open
-from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say, say_ready
+from hearsay.system_under_test.processes.own import (
+    LOG_PREFIX,
+    adopt_orphans,
+    die_with_parent,
+    say,
+    say_ready,
+)
 from hearsay.system_under_test.processes.ports import takes_datagrams
 
 POLL_INTERVAL_MS: Final = 20
@@ -38,7 +44,7 @@ CONNECT_TIMEOUT_S: Final = 1.0
 
 IPC_RMID: Final = 0
 
-CANNOT: Final = "hearsay: the launcher failed:"
+CANNOT: Final = f"{LOG_PREFIX} the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
 
 
@@ -135,7 +141,7 @@ def _sweep(program: int) -> int:
                 killed.update(process.pid for process in left)
     if killed and not status:
         sys.stderr.write(
-            "hearsay: the node's command ended, so what it had started was killed (processes"
+            f"{LOG_PREFIX} the node's command ended, so what it had started was killed (processes"
             f" {', '.join(map(str, sorted(killed)))}); a node must stay in the foreground\n"
         )
         sys.stderr.flush()

@@ -18,6 +18,7 @@ from hearsay.base.tasks import first_of, in_background
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
+from hearsay.system_under_test.processes.own import LOG_PREFIX
 from hearsay.system_under_test.processes.ports import listening_ports
 
 START_TIMEOUT_S: Final = 30.0
@@ -191,7 +192,7 @@ class ChildProcess:
     def note(self, text: str) -> None:
         """Add a line of our own to the process's log."""
         with suppress(OSError), self._log.open("a", encoding="utf-8") as log:
-            log.write(f"hearsay: {text}\n")
+            log.write(f"{LOG_PREFIX} {text}\n")
 
     async def ended(self) -> None:
         """Wait until the process is not running."""

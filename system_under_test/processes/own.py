@@ -20,6 +20,9 @@ _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
 _WATCH_INTERVAL_S: Final = 0.2
 
+LOG_PREFIX: Final = "hearsay:"
+"""Marks the lines that Hearsay itself writes into the log of a node."""
+
 
 PARENT_HELP: Final = "process ID of the parent; end when the parent ends"
 """Help text for the option ``--parent``, which is passed to ``die_with_parent``."""

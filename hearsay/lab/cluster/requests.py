@@ -64,6 +64,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Results,
     Values,
 )
+from hearsay.system_under_test.gossip_raft.core.types import NOT_A_LIST
 from hearsay.workloads.client_options import ClientOptions, Contact
 from hearsay.workloads.transactional import SPOILT
 
@@ -244,7 +245,7 @@ def _executed(
 ) -> Outcome:
     refused = [result.reason for result in results if isinstance(result, core.Refused)]
     match call, results:
-        case Put(), (core.Refused(reason=reason),) if reason.endswith(_NOT_A_LIST):
+        case Put(), (core.Refused(reason=reason),) if reason.endswith(NOT_A_LIST):
             return Ok(False)
         case Put(), (core.Executed(values=()),):
             return Ok(True)
@@ -303,9 +304,6 @@ _ELEMENT: Final = "element"
 
 _COMMITTED: Final = "@committed"
 """Follows the name of a log in the key that holds its committed offset."""
-
-_NOT_A_LIST: Final = "which is not a list"
-"""The end of the reason that the built-in cluster gives when it refuses to append to a number."""
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:

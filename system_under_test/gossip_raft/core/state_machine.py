@@ -23,6 +23,7 @@ from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     APPLIED,
+    NOT_A_LIST,
     NOTHING_COMPACTED,
     AddToSet,
     Append,
@@ -245,7 +246,7 @@ def _write(store: Store, command: Update) -> Result:
         case Append(key=key, element=element):
             held = _sequence(store, key)
             if held is None:
-                return Refused(f"cannot append to {key!r}, which is not a list")
+                return Refused(f"cannot append to {key!r}, {NOT_A_LIST}")
             store[key] = (*held, element)
             return APPLIED
         case Enqueue() | Dequeue():

@@ -18,6 +18,9 @@ RequestId = NewType("RequestId", int)
 NEVER: Final = Nanos(2**63 - 1)
 """The due time of an event that is not scheduled."""
 
+NOT_A_LIST: Final = "which is not a list"
+"""How the reason of a refused append ends.  It is a code of the protocol: clients act on it."""
+
 
 class InvariantViolation(AssertionError):
     """The node reached a state that the protocol rules out. The core never catches this error."""
