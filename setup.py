@@ -1,16 +1,17 @@
-"""Check the links and add the documentation; ``pyproject.toml`` has everything else.
+"""Find the packages and add the documentation; ``pyproject.toml`` has everything else.
 
-Most packages are symbolic links in ``hearsay/``. Where links are not supported, git checks them out
-as small text files, and the wheel would silently lack these packages.
+Most packages are symbolic links in ``hearsay/``. Pip unpacks the links of a zip archive as small
+text files, and so does git where links are not supported. The top-level folders are then used.
 """
 
 import shutil
 from pathlib import Path
 
-from setuptools import setup
+from setuptools import find_namespace_packages, setup
 from setuptools.command.build_py import build_py
 
 LINKED = ("checker", "histories", "nemesis", "protos", "system_under_test", "workloads")
+UNLINKED = [name for name in LINKED if not Path("hearsay", name).is_dir()]
 MANUAL = (
     *("docs/**/*.md", "docs/store/*.py", "docs/findings/*.py"),
     *("examples/**/*", "campaigns/*.toml"),
@@ -21,6 +22,11 @@ class BuildWithManual(build_py):
     """Also copies the pages, and the files that they name, to where ``hearsay docs`` looks."""
 
     def run(self) -> None:
+        if UNLINKED and self.editable_mode:
+            raise SystemExit(
+                "an editable installation needs the symbolic links in hearsay/;"
+                " clone Hearsay with: git clone -c core.symlinks=true"
+            )
         super().run()
         manual = Path(self.build_lib, "hearsay", "manual")
         shutil.rmtree(manual, ignore_errors=True)  # An earlier build may have left deleted pages.
@@ -30,10 +36,13 @@ class BuildWithManual(build_py):
                 shutil.copy(path, manual / path)
 
 
-package = Path(__file__).parent / "hearsay"
-if missing := [f"hearsay/{name}" for name in LINKED if not (package / name).is_dir()]:
-    raise SystemExit(
-        f"cannot build Hearsay: the symbolic links {', '.join(missing)} lead to no folder;"
-        " clone it with: git clone -c core.symlinks=true"
-    )
-setup(cmdclass={"build_py": BuildWithManual})
+def packages_in(folder: str) -> list[str]:
+    return find_namespace_packages(include=[folder, f"{folder}.*"], exclude=["*node_modules*"])
+
+
+setup(
+    cmdclass={"build_py": BuildWithManual},
+    packages=packages_in("hearsay")
+    + [f"hearsay.{package}" for name in UNLINKED for package in packages_in(name)],
+    package_dir={f"hearsay.{name}": name for name in UNLINKED},
+)

@@ -36,26 +36,42 @@ def build_wheel(folder: Path) -> Path:
     """Build Hearsay's wheel in ``folder``, and return its path."""
     source = folder / "source"  # Build in a copy, because the build leaves files behind.
     shutil.copytree(ROOT, source, symlinks=True, ignore=GENERATED)
+    return _wheel_of(source, folder)
+
+
+def _wheel_of(source: Path, folder: Path) -> Path:
     build = ("wheel", "--no-deps", "--no-build-isolation", "--quiet", "--wheel-dir", folder, source)
     subprocess.run([sys.executable, "-m", "pip", *build], check=True)
     (wheel,) = folder.glob("*.whl")
     return wheel
 
 
-def test_a_checkout_without_links_builds_no_wheel(tmp_path: Path) -> None:
+def test_a_checkout_without_links_cannot_be_installed_as_editable(tmp_path: Path) -> None:
     (tmp_path / "hearsay").mkdir()
     links = [path for path in (ROOT / "hearsay").iterdir() if path.is_symlink()]
     for link in links:  # This is what git makes of links where it cannot create them.
         (tmp_path / "hearsay" / link.name).write_text(str(link.readlink()))
+        (tmp_path / link.name).mkdir()
     for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE", "hearsay/__init__.py"):
         shutil.copy(ROOT / name, tmp_path / name)
-    build = "from setuptools import build_meta; build_meta.build_wheel('.')"
+    build = "from setuptools import build_meta; build_meta.build_editable('.')"
     done = subprocess.run(
         [sys.executable, "-c", build], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert done.returncode != 0
-    assert all(f"hearsay/{link.name}" in done.stderr for link in links)
+    assert "core.symlinks=true" in done.stderr
     assert not list(tmp_path.glob("*.whl"))
+
+
+def test_a_system_file_imports_neighbours_that_are_named_like_our_folders(tmp_path: Path) -> None:
+    for name in ("checker", "workloads"):
+        (tmp_path / f"{name}.py").write_text("MINE = 1\n")
+    (tmp_path / "mine.py").write_text(
+        "import checker, workloads\nprint(checker.MINE, workloads.MINE)\nsystem = 1\n"
+    )
+    load = "from hearsay.base.loading import load; load('mine.py:system', int, '--system')"
+    # With -I, Python finds Hearsay only as it is installed, and so as the command does.
+    assert subprocess.check_output([sys.executable, "-I", "-c", load], cwd=tmp_path) == b"1 1\n"
 
 
 def test_coverage_sees_the_folder_behind_each_link() -> None:
@@ -92,6 +108,19 @@ def run(site: Path, tmp_path: Path) -> Run:
         )
 
     return run_here
+
+
+@pytest.mark.deep
+def test_a_zip_archive_gives_the_same_files_as_a_checkout(site: Path, tmp_path: Path) -> None:
+    source = shutil.copytree(ROOT, tmp_path / "source", symlinks=True, ignore=GENERATED)
+    for link in [path for path in (source / "hearsay").iterdir() if path.is_symlink()]:
+        target = link.readlink()
+        link.unlink()
+        link.write_text(str(target))  # This is what pip makes of a link in an archive.
+    archive = Path(shutil.make_archive(str(source), "zip", source))
+    (usual,) = site.parent.glob("*.whl")
+    with ZipFile(_wheel_of(archive, tmp_path)) as built, ZipFile(usual) as expected:
+        assert sorted(built.namelist()) == sorted(expected.namelist())
 
 
 @pytest.mark.deep
