@@ -16,8 +16,6 @@ from typing import Final, Literal, TypeAlias, assert_never
 
 from msgspec import Struct
 
-from hearsay.histories.cluster import trace
-
 UNSTAMPED: Final = 0
 """The time ``at`` of an event that is not recorded yet: its recorder reads the clock."""
 
@@ -265,59 +263,59 @@ def describe_session(client: str, sequence: int) -> str:
     return f"{client}#{sequence}"
 
 
-def describe_event(event: trace.NodeEvent) -> str:
+def describe_event(event: NodeEvent) -> str:
     """Return an event in words, such as "appended entry 7 of term 2"."""
     match event:
-        case trace.Booted():
+        case Booted():
             how = ", after it lost its disk" if event.recovering else ""
             return (
                 f"started as incarnation {event.incarnation} in term {event.term}, log up to"
                 f" {event.last_index} of term {event.last_term}, voters"
                 f" {', '.join(event.members) or 'unknown'}{how}"
             )
-        case trace.TermAdopted(term=term):
+        case TermAdopted(term=term):
             return f"adopted term {term}"
-        case trace.RoleChanged(role=role, term=term):
+        case RoleChanged(role=role, term=term):
             return f"became {role.replace('_', '-')} in term {term}"
-        case trace.Voted(candidate=candidate, term=term):
+        case Voted(candidate=candidate, term=term):
             return f"decided to vote for {candidate} in term {term}"
-        case trace.VoteTold(candidate=candidate, term=term):
+        case VoteTold(candidate=candidate, term=term):
             return f"sent its vote to {candidate} in term {term}"
-        case trace.Appended(index=index, term=term):
+        case Appended(index=index, term=term):
             return f"appended entry {_entry(index, term)}"
-        case trace.Truncated(from_index=index):
+        case Truncated(from_index=index):
             return f"dropped entries from {index} on"
-        case trace.Persisted():
+        case Persisted():
             vote = f", vote {event.vote}" if event.vote else ""
             return (
                 f"made durable: log up to {event.last_index} of term {event.last_term},"
                 f" current term {event.term}{vote}"
             )
-        case trace.PositionTold():
+        case PositionTold():
             return f"told others that its log ends at {event.last_index} of term {event.last_term}"
-        case trace.Committed(index=index, term=term, leader_term=None):
+        case Committed(index=index, term=term, leader_term=None):
             return f"learned that entries up to {_entry(index, term)} are committed"
-        case trace.Committed(index=index, term=term):
+        case Committed(index=index, term=term):
             return f"counted a majority: entries up to {_entry(index, term)} are committed"
-        case trace.Applied(index=index, term=term):
+        case Applied(index=index, term=term):
             return f"applied entry {_entry(index, term)}"
-        case trace.Answered():
+        case Answered():
             return (
                 f"acknowledged write {event.sequence} of {event.client}:"
                 f" entry {_entry(event.index, event.term)}"
             )
-        case trace.Stopped(reason=reason):
+        case Stopped(reason=reason):
             return f"stopped: {reason}"
-        case trace.SnapshotTaken(index=index, term=term):
+        case SnapshotTaken(index=index, term=term):
             return f"took a snapshot up to entry {_entry(index, term)}"
-        case trace.SnapshotInstalled(index=index, term=term):
+        case SnapshotInstalled(index=index, term=term):
             return f"installed a snapshot up to entry {_entry(index, term)}"
-        case trace.SourceChosen(source=source):
+        case SourceChosen(source=source):
             return f"pulls from {source}" if source else "pulls from nobody"
-        case trace.PullFailed(source=source, answered=answered):
+        case PullFailed(source=source, answered=answered):
             why = "the logs do not match" if answered else "no answer"
             return f"gave up a pull from {source}: {why}"
-        case trace.MembershipChanged(voters=voters):
+        case MembershipChanged(voters=voters):
             return f"now regards {', '.join(voters)} as the voters"
         case _:
             assert_never(event)
