@@ -39,7 +39,6 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.polygraph.missing.TXNS_MAX": (0, _NEVER),
     "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
     "checker.transactions.polygraph.decide.CHAINED_FROM": (0, _NEVER),
-    "histories.formats.source.LONG": (0, _NEVER),
     "histories.formats.logs._BATCH": (1, _NEVER),
     "histories.formats.source.PIECE": (64, 2**24),
     "histories.formats.syntax.edn._REMEMBERED_MAX": (0, _NEVER),
