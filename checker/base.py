@@ -181,7 +181,8 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
     """Return why a model's ``answer`` does not fit ``outcome`` (see ``Model.apply``), or None."""
     if outcome is None or (not outcome.values and (answer is None or answer is True)):
         return None
-    right, seen = freeze(answer), outcome.values
+    right = freeze(answer)
+    seen = outcome.values
     got: Any = seen[0] if len(seen) == 1 and not isinstance(call, Txn) else seen
     if isinstance(right, frozenset) and isinstance(got, tuple) and len(got) == len(right):
         got = frozenset(got)

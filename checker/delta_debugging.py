@@ -44,7 +44,8 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
             continue
         rest = _all_but_one_part(left, bounds, fails)
         if rest is not None:
-            left, parts = rest, max(2, parts - 1)
+            left = rest
+            parts = max(2, parts - 1)
         elif parts == len(left):
             break
         else:

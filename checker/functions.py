@@ -22,8 +22,18 @@ PATIENCE_PER_OP_S: Final = 0.001
 ANOMALIES_MAX: Final = 1_000_000
 
 _CHECKS_OF_RUNS: Final = (
-    *("vacuity", "answers", "liveness", "faults", "raft", "availability", "backlog", "limits"),
-    *("linearizable", "sequential", "regular", "safe"),
+    "vacuity",
+    "answers",
+    "liveness",
+    "faults",
+    "raft",
+    "availability",
+    "backlog",
+    "limits",
+    "linearizable",
+    "sequential",
+    "regular",
+    "safe",
 )
 
 

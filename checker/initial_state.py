@@ -60,7 +60,8 @@ def with_initial_calls(history: History) -> History:
     """
     if not history.initial.calls:
         return history
-    process, start = ProcessId(max((op.process for op in history.ops), default=-1) + 1), Nanos(0)
+    process = ProcessId(max((op.process for op in history.ops), default=-1) + 1)
+    start = Nanos(0)
     first = [
         Op(index=at, process=process, call=call, outcome=answer, invoked=start, completed=start)
         for at, (call, answer) in enumerate(history.initial.calls)

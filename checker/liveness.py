@@ -44,7 +44,8 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
     the run ended too early to tell, or if Hearsay may have caused the trouble itself.
     """
     seen = without_calls(events)
-    anomalies, doubts = list(_forgotten(seen, traces)), list[Inconclusive]()
+    anomalies = list(_forgotten(seen, traces))
+    doubts = list[Inconclusive]()
     for event in _troubles(seen):
         match event:
             case NodeDied():

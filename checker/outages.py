@@ -148,7 +148,9 @@ def impact_of(
     began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
     ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
     failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
-    answers, during, covered = _answers(history.ops), 0, 0
+    answers = _answers(history.ops)
+    during = 0
+    covered = 0
     for window in sorted(windows, key=lambda it: it.began):
         first = max(covered, bisect_left(answers, window.began))
         covered = max(first, bisect_right(answers, window.ended))
@@ -200,7 +202,8 @@ def _stalls(
                 continue
             asked = (it for it in calls if it.node in healthy and it.began < last)
             for chain in _chains(it for it in asked if it.proves > first):
-                began, ended = max(first, chain[0].began), min(last, max(it.proves for it in chain))
+                began = max(first, chain[0].began)
+                ended = min(last, max(it.proves for it in chain))
                 stuck = sorted({it.node for it in chain}, key=by_number)
                 # Clients that change nodes all end up at one that hangs, though the others serve.
                 recent = _ops_between(history, began - _HOLE_MAX_NS, ended)
@@ -306,7 +309,8 @@ def _healthy_periods(
         for it in events
         if isinstance(it, FaultBegan)
     }
-    since, healthy = 0, frozenset[str]()
+    since = 0
+    healthy = frozenset[str]()
     for span in spans_of(events, nodes):
         if span.since in blows or not (healthy and healthy <= span.majority):
             if healthy:

@@ -94,7 +94,8 @@ def stats(history: History) -> Stats:
 
 def outages_by_service(history: History) -> dict[Service, tuple[TimeSpan, ...]]:
     """Return what ``Stats.unavailable`` would be for the reads alone, and the changes alone."""
-    columns, outages = history.columns(), {}
+    columns = history.columns()
+    outages = {}
     for service, ops in ops_by_service(history).items():
         rows = [op.index for op in ops]
         outages[service] = _unavailable(

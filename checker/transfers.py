@@ -49,16 +49,19 @@ def check_transfers(
         (target, *others), leader = transfer.nodes, transfer.leader
         if others or leader in (None, target) or not {leader, target} <= commits.keys():
             return False
-        since, until = transfer.time - CALM_NS, transfer.time
+        since = transfer.time - CALM_NS
+        until = transfer.time
         # Otherwise the target may have needed all its time to catch up.
         had_committed = value_at(commits[leader], since, 0)
         has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= had_committed
         return has_kept_up and all(ended < since or until < began for began, ended in disturbances)
 
-    successes, failures = 0, list[FaultBegan]()
+    successes = 0
+    failures = list[FaultBegan]()
     for transfer in (it for it in transfers if it.fault in ends):
         if ends[transfer.fault].effect:
-            successes, failures = successes + 1, []
+            successes = successes + 1
+            failures = []
         elif had_to_succeed(transfer):
             failures.append(transfer)
         if len(failures) == FAILURES_MIN:

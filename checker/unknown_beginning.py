@@ -108,10 +108,11 @@ def _lowest(history: History) -> dict[str, Beginnings]:
         op.call.key: [] for op in history.ops if isinstance(op.call, Increment)
     }
     for op in history.ops:
-        for call, answer in steps_of(op) if isinstance(op.outcome, Ok) else ():
-            number = (answer or 0) if isinstance(call, Read) else answer
-            if call.key in seen and type(number) is int:
-                seen[call.key].append(number)
+        if isinstance(op.outcome, Ok):
+            for call, answer in steps_of(op):
+                number = (answer or 0) if isinstance(call, Read) else answer
+                if call.key in seen and type(number) is int:
+                    seen[call.key].append(number)
     return {key: Beginnings((min(numbers, default=None),)) for key, numbers in seen.items()}
 
 

@@ -166,8 +166,10 @@ def _out_of_order() -> History:
     held: dict[str, int] = {}
     ops = []
     for index in range(BLIND):
-        read, written = (f"k{index % 5}", f"k{index % 7}"), f"k{index % 3}"
-        outcome, held[written] = Ok(*map(held.get, read)), index
+        read = (f"k{index % 5}", f"k{index % 7}")
+        written = f"k{index % 3}"
+        outcome = Ok(*map(held.get, read))
+        held[written] = index
         ops.append(
             Op(
                 index=index,

@@ -295,7 +295,8 @@ class _Seen:
                 assert isinstance(held, tuple), "the contents of a queue must be a tuple"
                 self.contents[key] = (*held, answer)  # type: ignore[arg-type]  # A single value.
             case Poll() if isinstance(answer, tuple):
-                held, new = self.contents.get(key) or (), self._not_put(key, answer[1::2])
+                held = self.contents.get(key) or ()
+                new = self._not_put(key, answer[1::2])
                 assert isinstance(held, tuple), "the contents of a log must be a tuple"
                 assert isinstance(new, tuple), "the new elements of a poll must be a tuple"
                 self.contents[key] = (*held, *new)

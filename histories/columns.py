@@ -46,15 +46,42 @@ UInt8s: TypeAlias = NDArray[np.uint8]
 Bools: TypeAlias = NDArray[np.bool_]
 
 FUNCTIONS: Final = (
-    *("read", "write", "cas", "append", "add", "remove", "contains", "enqueue", "dequeue"),
-    *("increment", "acquire", "release", "generate-id", "put", "transfer", "txn"),
+    "read",
+    "write",
+    "cas",
+    "append",
+    "add",
+    "remove",
+    "contains",
+    "enqueue",
+    "dequeue",
+    "increment",
+    "acquire",
+    "release",
+    "generate-id",
+    "put",
+    "transfer",
+    "txn",
 )
 """The function names of all calls; ``Columns.f`` holds indices into this tuple."""
 
 SAMPLES: Final[tuple[Call, ...]] = (
-    *(Read(""), Write("", 0), CompareAndSet("", 0, 0), Append("", 0), Add("", 0), Remove("", 0)),
-    *(Contains("", 0), Enqueue("", 0), Dequeue(""), Increment("", 0), Acquire("", 0)),
-    *(Release("", 0), GenerateId(""), Put("", 0, 0), Transfer("", "", "", 0), Txn("", ())),
+    Read(""),
+    Write("", 0),
+    CompareAndSet("", 0, 0),
+    Append("", 0),
+    Add("", 0),
+    Remove("", 0),
+    Contains("", 0),
+    Enqueue("", 0),
+    Dequeue(""),
+    Increment("", 0),
+    Acquire("", 0),
+    Release("", 0),
+    GenerateId(""),
+    Put("", 0, 0),
+    Transfer("", "", "", 0),
+    Txn("", ()),
 )
 """One call of each function, in the order of ``FUNCTIONS``."""
 
@@ -190,12 +217,15 @@ def to_columns(ops: Sequence[Op]) -> Columns:
     keys: dict[str, int] = {}
     users: dict[str, int] = {}
     count = len(ops)
-    f, key, outcome = bytearray(), array("i"), bytearray()
+    f = bytearray()
+    key = array("i")
+    outcome = bytearray()
     mentioned: list[object] = []  # For each op: its argument, what it expected, and its result.
     for op in ops:
         call, ended = op.call, op.outcome
         kind = type(call)
-        name, function = call.key, _NUMBER_OF_TYPE.get(kind)
+        name = call.key
+        function = _NUMBER_OF_TYPE.get(kind)
         if function is None:
             name = key_of(call)
             function = users.setdefault(function_of(call), len(FUNCTIONS) + len(users))

@@ -111,7 +111,8 @@ def describe_call(call: Call | Micro) -> str:
 
     A user's call is its function and the values of its fields: ``rename a b``.
     """
-    f, key = function_of(call), describe_key(key_of(call))
+    f = function_of(call)
+    key = describe_key(key_of(call))
     match call:
         case Read() | Dequeue() | GenerateId() | ListCommitted():
             return f"{f} {key}"
@@ -501,8 +502,21 @@ _ELEMENT_CALLS: Final[dict[str, Callable[[str, Scalar], Call | Micro]]] = {
 
 
 _CALLS: Final = (
-    *("read", "write", "cas", "put", *_ELEMENT_CALLS, "poll", "dequeue", "increment"),
-    *("acquire", "release", "generate-id", "transfer", "txn", "commit", "list-committed"),
+    "read",
+    "write",
+    "cas",
+    "put",
+    *_ELEMENT_CALLS,
+    "poll",
+    "dequeue",
+    "increment",
+    "acquire",
+    "release",
+    "generate-id",
+    "transfer",
+    "txn",
+    "commit",
+    "list-committed",
 )
 
 

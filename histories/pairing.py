@@ -136,7 +136,10 @@ class _Pairing:
         return History(tuple(self.ops), windows, self.last_reads_from)
 
     def invoked(self, event: Invoked) -> None:
-        ops, number, time, process = self.ops, event.op, event.time, event.process
+        ops = self.ops
+        number = event.op
+        time = event.time
+        process = event.process
         if number != len(ops):
             raise self._broken("op", f"the next op must have the number {len(ops)}, not {number}")
         if ops and time < ops[-1].invoked:
@@ -173,7 +176,10 @@ class _Pairing:
         return self._broken("time", problem)
 
     def completed(self, event: Completed) -> None:
-        number, time, process, outcome = event.op, event.time, event.process, event.outcome
+        number = event.op
+        time = event.time
+        process = event.process
+        outcome = event.outcome
         op = self.last_ops.get(process)
         if op is None or op.outcome is not UNFINISHED or op.index != number:
             raise self._broken(
@@ -194,7 +200,8 @@ class _Pairing:
                 )
         elif type(outcome) is Indeterminate:
             # A copy, since the very object ``UNFINISHED`` marks the ops in progress.
-            time, outcome = FOREVER, replace(outcome)
+            time = FOREVER
+            outcome = replace(outcome)
         # Nobody else holds the op yet, and a copy would take longer.
         force_setattr(op, "outcome", outcome)
         force_setattr(op, "completed", time)

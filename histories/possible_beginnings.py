@@ -260,7 +260,8 @@ class _Object:
         takes = [each for each in self._of(Dequeue) if each.answer is not None]
         moments = [(each.op.invoked, 1, each.call.element) for each in puts]
         moments += [(each.op.completed, -1, _elements(each.answer)[0]) for each in takes]
-        held, missing = Counter[Hashable](), []
+        held = Counter[Hashable]()
+        missing = []
         for _, change, element in sorted(moments, key=lambda moment: (moment[0], -moment[1])):
             if held[identity(element)] + change < 0:
                 missing.append(element)

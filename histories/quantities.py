@@ -99,7 +99,8 @@ def guess_unit(times: Sequence[float]) -> str | None:
     that counts from the start of a test passes such numbers too, but only a wall clock stays within
     a thousandth of them. Other times with a fraction are taken as seconds.
     """
-    earliest, latest = min(times), max(times)
+    earliest = min(times)
+    latest = max(times)
     for unit, nanos in UNITS.items():
         if _OUR_ERA[0] <= earliest * nanos // SECOND < _OUR_ERA[1] and (
             (latest - earliest) * 1000 < earliest

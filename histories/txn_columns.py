@@ -150,13 +150,15 @@ class _Table:
         self.initial: list[Value] = []
         self.keys: dict[str, int] = {}
         self.index, self.invoked, self.completed = (array("q") for _ in range(3))
-        self.process, self.session = array("q"), array("q")
+        self.process = array("q")
+        self.session = array("q")
         self.offset = array("q", [0])
         self.outcome = bytearray()
         self.key, self.argument, self.version_key = (array("i") for _ in range(3))
         self.values: list[Value] = []
         self._versions: list[dict[Hashable, int]] = []
-        self._read_at, self._read = array("q"), array("i")
+        self._read_at = array("q")
+        self._read = array("i")
         """The reads of registers: each one's index among all steps, and the version it saw.
 
         A read of the initial value saw ``NO_VERSION``, if no transaction had written it so far.
@@ -231,7 +233,8 @@ class _Table:
         return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:
-        read, at = _small(self._read), _longs(self._read_at)
+        read = _small(self._read)
+        at = _longs(self._read_at)
         read = np.where(read == NO_VERSION, self.reset()[_small(self.key)[at]], read)
         seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
         seen_offset[at + 1] = read != NO_VERSION
@@ -287,7 +290,8 @@ class _Table:
 
 def _beyond(initial: tuple[Value, ...], lists: list[tuple[Value, ...]]) -> list[tuple[Value, ...]]:
     """Cut the initial elements off each list; a list without them becomes a single element."""
-    size, spelled = len(initial), _spelled(initial)
+    size = len(initial)
+    spelled = _spelled(initial)
     return [
         each[size:] if _spelled(each[:size]) == spelled else (cast("Value", each),)
         for each in lists

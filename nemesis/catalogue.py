@@ -127,7 +127,8 @@ class Catalogue:
 
     def left_out(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
         """Return the names that ``--faults all`` leaves out, by the reason for that."""
-        suffered, found = self.supported(nodes), defaultdict(list)
+        suffered = self.supported(nodes)
+        found = defaultdict(list)
         for kind in self.distinct():
             if kind not in suffered:
                 found[self.why_not(kind, nodes)].append(kind)

@@ -70,7 +70,8 @@ async def inject(
     """
     # Asking for the leader takes time, which a fault at an event does not have.
     leader = await parts.nodes.leader() if there is None or _needs_leader(fault) else None
-    sources, damaged = await _sources(fault, parts), parts.disks.damaged_nodes()
+    sources = await _sources(fault, parts)
+    damaged = parts.disks.damaged_nodes()
     scene = Scene(
         parts.names, leader, rng, sources, parts.roles, there, damaged, parts.names_leaders
     )
@@ -84,9 +85,11 @@ async def inject(
         case NodeFault():
             aim = outage.choose(fault, scene)
             nodes, evidence = await _do(fault, aim.nodes, parts)
-            hit, did = Resolved(tuple(nodes), aim.note), [evidence]
+            hit = Resolved(tuple(nodes), aim.note)
+            did = [evidence]
         case HealAll():
-            hit, did = Resolved(()), [Evidence(await heal_all(parts))]
+            hit = Resolved(())
+            did = [Evidence(await heal_all(parts))]
         case _:
             assert_never(fault)
     return Injected(

@@ -110,7 +110,8 @@ def plan(
     steps: list[Timed] = []
     for _ in range(at_once if forms else 0):
         decks = [_dealt(rng, known, leader_first=leader_first) for known in forms]
-        windows, dealt = _windows(rng, until_ns, pace), _in_turn(rng, decks)
+        windows = _windows(rng, until_ns, pace)
+        dealt = _in_turn(rng, decks)
         if is_paced and windows[0][0] == pace.first_ns:  # Else the run is too short to wait in.
             follow = partial(followed_up, rng, catalogue=catalogue) if at_events else None
             steps += _paced(rng, dealt, until_ns - int(scale * pace.tail_ns), follow, scale)
@@ -160,7 +161,8 @@ def _pairs(
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
     """
     steps: list[Timed] = []
-    last_ns, late_ns = max(last_ns, sum(windows[-1])), 0
+    last_ns = max(last_ns, sum(windows[-1]))
+    late_ns = 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
         end_ns = sum(windows[min(number + 1, len(windows) - 1)])
@@ -256,7 +258,8 @@ def _paced(
         return round(scale * rng.randint(*limits_ms)) * MS
 
     steps: list[Timed] = []
-    at_ns, waits = drawn(_FIRST_MS), True
+    at_ns = drawn(_FIRST_MS)
+    waits = True
     while at_ns < last_ns:
         form = next(forms)
         silences = isinstance(form, Partition) or getattr(form, "silences", False)

@@ -71,7 +71,8 @@ class Schedule(Struct, frozen=True, kw_only=True):
         if not self.steps:
             raise MalformedSchedule("steps: the list is empty; its last step must be heal-all")
         if len(self.steps) > STEPS_MAX + 1:
-            found, most = len(self.steps), STEPS_MAX + 1
+            found = len(self.steps)
+            most = STEPS_MAX + 1
             raise MalformedSchedule(f"steps: there are {found:,}, but at most {most:,} are allowed")
         began_ns = ended_ns = 0
         for number, step in enumerate(self.steps):
@@ -165,7 +166,8 @@ def _located(field: Field, problem: str) -> str:
     """Return the problem prefixed with its location, such as "step 2: duration_ns: is missing"."""
     step = ""
     if len(field) > 1 and field[0] == "steps":
-        step, field = f"step {field[1]}: ", field[2:]
+        step = f"step {field[1]}: "
+        field = field[2:]
     place = f"{'.'.join(map(str, field))}: " if field else ""
     return f"{step}{place}{problem}"
 
@@ -195,12 +197,14 @@ def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:
 
 def misfit_of_step(step: Timed, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
     """Return (field name, problem) if the fault or the trigger does not fit, else ``None``."""
-    for node in () if step.when is None else step.when.nodes:
-        if node not in nodes:
-            return "when.nodes", not_one_of(node, nodes)
-    for name in step.fault.__struct_fields__ if step.when is None else ():
-        if isinstance(getattr(step.fault, name), There):
-            return name, "'there' is the node of an event, so the fault needs the field 'when'"
+    if step.when is not None:
+        for node in step.when.nodes:
+            if node not in nodes:
+                return "when.nodes", not_one_of(node, nodes)
+    if step.when is None:
+        for name in step.fault.__struct_fields__:
+            if isinstance(getattr(step.fault, name), There):
+                return name, "'there' is the node of an event, so the fault needs the field 'when'"
     return misfit(step.fault, nodes)
 
 

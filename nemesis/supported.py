@@ -78,7 +78,8 @@ def catalogue_of(system: System) -> Catalogue:
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
-    lacking, table = _lacking(system), _means(system)
+    lacking = _lacking(system)
+    table = _means(system)
 
     def means(fault: Fault) -> Means:
         return next((table[need] for need in table if need in _needs(fault)), _METHODS)

@@ -79,7 +79,8 @@ def line_of(text: str, field: Field) -> int:
     best, found = 1, 0
     for number, place in _places(text):
         if len(place) > found and place == field[: len(place)]:
-            best, found = number, len(place)
+            best = number
+            found = len(place)
     return best
 
 

@@ -150,7 +150,8 @@ class _Table:
     def steps(self, nodes: Sequence[NodeId], steps_max: int) -> Iterator[Timed]:
         when = self._nested("when", "event", Trigger) if "when" in self._table else None
         at, lasts = self._time("at", None if when is None else 0), self._time("lasts", 0)
-        every, times = self._time("every", 0), self._table.get("times", 1)
+        every = self._time("every", 0)
+        times = self._table.get("times", 1)
         if not isinstance(times, int) or isinstance(times, bool) or times < 1:
             raise self._wrong("times", f"{times!r} is not a positive whole number")
         if times > 1 and every <= 0 and when is None:
@@ -209,7 +210,8 @@ class _Table:
 
     def _nested(self, field: str, tag: str, union: object) -> Any:
         """Return the member of ``union`` that the table in ``field`` names in its field ``tag``."""
-        given, classes = self._table[field], _by_tag(union)
+        given = self._table[field]
+        classes = _by_tag(union)
         if not isinstance(given, dict):
             raise self._wrong(field, f'{given!r} is not a table; write it like {{{tag} = "..."}}')
         if (name := str(given.get(tag, ""))) not in classes:
@@ -239,7 +241,8 @@ class _Table:
         except msgspec.ValidationError as error:
             where, problem = misfit_of(error, kind)
             if not where and isinstance(cause := error.__cause__, WrongField):
-                where, problem = (cause.field,), cause.problem
+                where = (cause.field,)
+                problem = cause.problem
             raise self._wrong(prefix + str(where[0]).removesuffix("_ns"), problem) from error
 
     def _stored(self, field: str, stored_name: str, value: Any) -> Any:

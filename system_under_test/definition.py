@@ -95,9 +95,10 @@ def _is_surely_setting(name: str) -> bool:
 def _own_names(system: System) -> Iterator[tuple[type, str]]:
     faults = fault_methods(system)
     for owner in type(system).__mro__:
-        for name in vars(owner) if owner not in BASES else ():
-            if not name.startswith("_") and name.replace("_", "-") not in faults:
-                yield owner, name
+        if owner not in BASES:
+            for name in vars(owner):
+                if not name.startswith("_") and name.replace("_", "-") not in faults:
+                    yield owner, name
 
 
 @cache  # A campaign checks its system for every run that it plans.
@@ -128,7 +129,8 @@ def _place(owner: type, name: str) -> str:
 
 
 def _check_methods(system: System) -> None:
-    name, runs_here = type(system).__name__, overrides(system, "command")
+    name = type(system).__name__
+    runs_here = overrides(system, "command")
     if runs_here == overrides(system, "address"):
         raise ValueError(
             f"{name} needs exactly one of these methods: command() if Hearsay starts the nodes, or"

@@ -24,9 +24,27 @@ from hearsay.histories.call import (
 )
 
 STEP_WORKLOADS: Final = (
-    *("register", "set-full", "append", "mini", "list", "counter", "cas-register", "bank", "wr"),
-    *("set", "read-modify-write", "multi-register", "insert", "long-fork", "monotonic", "causal"),
-    *("causal-reverse", "sequential", "session-guarantees", "broadcast", "echo"),
+    "register",
+    "set-full",
+    "append",
+    "mini",
+    "list",
+    "counter",
+    "cas-register",
+    "bank",
+    "wr",
+    "set",
+    "read-modify-write",
+    "multi-register",
+    "insert",
+    "long-fork",
+    "monotonic",
+    "causal",
+    "causal-reverse",
+    "sequential",
+    "session-guarantees",
+    "broadcast",
+    "echo",
 )
 """The names of the workloads whose calls ``in_steps`` can execute, for ``System.workloads``.
 

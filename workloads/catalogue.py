@@ -104,7 +104,8 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
         UnknownWorkload: No workload has that name.
         BadSetting: The workload has no such option, or the option cannot have that value.
     """
-    chosen, given = _find(which), settings or {}
+    chosen = _find(which)
+    given = settings or {}
     known = [one.name for one in all_options(chosen)] if given else []
     for foreign in sorted(given.keys() - known):
         raise BadSetting(foreign, f"unknown option; {list_options(foreign, chosen.name, known)}")

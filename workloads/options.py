@@ -53,7 +53,8 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
         most: The largest value, if it is a number.
     """
     declaration = _Declaration(cast("Any", default))
-    declaration.meaning, declaration.bounds = meaning, (least, most)
+    declaration.meaning = meaning
+    declaration.bounds = (least, most)
     return cast("T", declaration)
 
 

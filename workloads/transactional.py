@@ -110,7 +110,8 @@ class TxnCalls:
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        keys, next_number = list(self.keys), self.next_number
+        keys = list(self.keys)
+        next_number = self.next_number
         length, draws = draw(self.draws)
         steps: list[Micro] = []
         for _ in range(1 + length % self.workload.micro_max):

@@ -171,12 +171,18 @@ def without_origin(
         return None
     ops: tuple[Op, ...]
     if possible:
-        kind, ops, text = terms.early, (read, possible[0]), f" before anybody {terms.wrote} it"
+        kind = terms.early
+        ops = (read, possible[0])
+        text = f" before anybody {terms.wrote} it"
     elif writes:
         call = f"the call by which process {writes[0].process} {terms.wrote} it"
-        kind, ops, text = terms.failed, (writes[0], read), f", although {call} had failed"
+        kind = terms.failed
+        ops = (writes[0], read)
+        text = f", although {call} had failed"
     else:
-        kind, ops, text = terms.unwritten, (read,), f", but nobody {terms.wrote} it"
+        kind = terms.unwritten
+        ops = (read,)
+        text = f", but nobody {terms.wrote} it"
     return anomaly(kind, terms.source, ops, seen + text, elements=elements)
 
 
@@ -205,7 +211,8 @@ def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator
     for op, keys in sorted(reads, key=lambda read: read[0].completed):
         assert isinstance(op.outcome, Ok)
         for key, answer in zip(keys, op.outcome.values, strict=True):
-            known, elements = checked[key], elements_of(answer)
+            known = checked[key]
+            elements = elements_of(answer)
             for name, element in zip(names_of(elements), elements, strict=True):
                 if name in known:
                     continue

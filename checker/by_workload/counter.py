@@ -91,7 +91,8 @@ def _invented(key: str, part: History, initial: int, sums_max: int) -> Iterator[
         if isinstance(op.call, Increment) and not isinstance(op.outcome, Failed)
     )
     early = (op for op in part.ops if type(op.call) is Read and op.invoked < part.last_reads_from)
-    sizes, least = Counter[int](), initial
+    sizes = Counter[int]()
+    least = initial
     for read in sorted(early, key=attrgetter("completed")):
         if (value := _answered_value(read)) is None:
             continue
@@ -142,16 +143,18 @@ def _is_sum_of_some(rest: int, counts: Counter[int], sums_max: int) -> bool | No
     if rest < _BITS_MAX:
         sums = 1  # Bit n is set if some of the sizes add up to n.
         for size, count in counts.items():
-            for part in _binary_parts(count) if size else ():
-                if size * part <= rest:
-                    sums |= sums << size * part
+            if size:
+                for part in _binary_parts(count):
+                    if size * part <= rest:
+                        sums |= sums << size * part
         return bool(sums >> rest & 1)
     reached = {0}
     for size, count in counts.items():
-        for part in _binary_parts(count) if size else ():
-            reached |= {more for each in reached if (more := each + size * part) <= rest}
-            if len(reached) > sums_max:
-                return None
+        if size:
+            for part in _binary_parts(count):
+                reached |= {more for each in reached if (more := each + size * part) <= rest}
+                if len(reached) > sums_max:
+                    return None
     return rest in reached
 
 

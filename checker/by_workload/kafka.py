@@ -205,7 +205,8 @@ class _Log:
         return self.messages.setdefault(identity(value), _Message(value))
 
     def record_send(self, act: _Act, value: Scalar) -> None:
-        op, message = act.op, self.message(value)
+        op = act.op
+        message = self.message(value)
         if isinstance(op.outcome, Failed):
             message.refused = message.refused or op
             return
@@ -248,9 +249,11 @@ class _Log:
             offset = max(message.places, default=None)
             is_torn = not isinstance(message.acknowledged.outcome, Ok)
             if latest is not None and offset is not None and offset <= min(latest.places):
-                poll, why = latest.polled, f"{_message(latest)} at offset {min(latest.places)} was"
+                poll = latest.polled
+                why = f"{_message(latest)} at offset {min(latest.places)} was"
             elif empty is not None and not is_torn and (offset is None or offset >= (start or 0)):
-                poll, why = empty, f"process {empty.process} got nothing when it"
+                poll = empty
+                why = f"process {empty.process} got nothing when it"
             else:
                 continue
             where = self._name if offset is None else f"offset {offset} of {self._name}"
@@ -352,7 +355,9 @@ class _Log:
         """
         process = act.op.process
         # Anomalies within one transaction are named "int-...", for internal.
-        expected, prefix, ops = act.start, "", (last.get(process, act.op), act.op)
+        expected = act.start
+        prefix = ""
+        ops = (last.get(process, act.op), act.op)
         for offset in (placed.offset for placed in act.polls):
             if offset is None:
                 expected = None
@@ -368,7 +373,9 @@ class _Log:
                     missed = ", ".join(self._value(next(iter(self.at[p]))) for p in passed[:3])
                     text = f"{whose}, but jumped to offset {offset} and skipped {missed}"
                     yield self._anomaly(f"{prefix}poll-skip", (*ops, *skipped), text)
-            expected, prefix, ops = offset + 1, "int-", (act.op, act.op)
+            expected = offset + 1
+            prefix = "int-"
+            ops = (act.op, act.op)
         if act.polls:
             last[process] = act.op
         own = {placed.name for placed in act.sends}

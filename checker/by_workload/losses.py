@@ -80,9 +80,11 @@ def with_losses(
             noun = "additions" if each.consists_of(Add) else "appends"
             missed = list(each.missing_elements(seen))
         elif each.consists_of(Increment):
-            noun, missed = "increments", each.missing_increments(seen)
+            noun = "increments"
+            missed = each.missing_increments(seen)
         elif each.consists_of(Write, CompareAndSet, Put):
-            noun, missed = "writes", list(each.missing_writes(seen, order))
+            noun = "writes"
+            missed = list(each.missing_writes(seen, order))
             diverged += each.divergence(key, seen)
         else:
             continue
@@ -174,7 +176,8 @@ class _Object:
                 continue
             due = [(op, by) for op, by in steps if by > 0 and _is_due(op, read)]
             least = start + sum(by for _, by in due) + sum(by for _, by in steps if by < 0)
-            short, missed = least - (value or 0), []
+            short = least - (value or 0)
+            missed = []
             for op, by in sorted(due, key=lambda each: -each[1]):
                 if short > 0:
                     missed.append((op, read))
@@ -231,7 +234,8 @@ class _Object:
     def _later_than(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
         """Return the indices of the writes that overwrote ``value``, directly or through others."""
         later: set[int] = set()
-        todo, done = [value], set()
+        todo = [value]
+        done = set()
         while todo:
             name = identity(value := todo.pop())
             # A value with several origins does not show which of them was overwritten.

@@ -133,7 +133,8 @@ class SequentialChecker:
                         f"a transaction found {describe_key(present)} but then missed "
                         f"{describe_key(key)}, which had been written first"
                     )
-                    kind, details = "missing-predecessor", (describe_op(op),)
+                    kind = "missing-predecessor"
+                    details = (describe_op(op),)
                     found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
                     break
         return with_losses(conclude(found, tally.count_observations(history)), history)
@@ -176,10 +177,11 @@ class _Writes:
         self.of: dict[_Name, Op] = {}
         self._acknowledged: dict[str, list[tuple[_Name, Op]]] = {}
         for op in history.ops:
-            for name in () if isinstance(op.outcome, Failed) else _written(op.call):
-                self.of.setdefault(name, op)
-                if isinstance(op.outcome, Ok):
-                    self._acknowledged.setdefault(name[0], []).append((name, op))
+            if not isinstance(op.outcome, Failed):
+                for name in _written(op.call):
+                    self.of.setdefault(name, op)
+                    if isinstance(op.outcome, Ok):
+                        self._acknowledged.setdefault(name[0], []).append((name, op))
 
     def find_missed(
         self, there: list[Op], seen: set[_Name], asked: KeysRead

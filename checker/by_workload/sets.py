@@ -169,13 +169,15 @@ class _Set:
 
     def lost(self, element: _Element) -> Anomaly:
         """Return the anomaly of a lost element, with the first read since which it is missing."""
-        read, end = self._lacking(element), "and that is a final read"
+        read = self._lacking(element)
+        end = "and that is a final read"
         assert read is not None, "the element is not lost"
         last_seen = max(element.seen, default=-1)
         if last_seen < read.index:
             read = next(op for op in self.missed(element) if op.index > last_seen)
             end = "and no later read has it"
-        value, key = describe_value(element.value), describe_key(self.key)
+        value = describe_value(element.value)
+        key = describe_key(self.key)
         headline = f"Lost element of {key}: {value} had been added, but is missing in the end"
         lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
         if lacking and (self.was_quiet or len(lacking) < len(self.finals)):
@@ -188,7 +190,8 @@ class _Set:
         end = "and that set had no final read"
         if back:
             end = f"although it is there again at {clock_for((read, back[-1]))(back[-1].completed)}"
-        value, key = describe_value(element.value), describe_key(self.key)
+        value = describe_value(element.value)
+        key = describe_key(self.key)
         missed = f"process {read.process} did not find {value}"
         headline = f"Stale read of {key}: {missed}, which had been added"
         return self._missing("stale-read", element, read, end, headline)

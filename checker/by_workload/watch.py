@@ -147,10 +147,11 @@ class _Log:
         """Report acknowledged events that no watch saw, if a run's final watch got nothing."""
         final = (watch for watch in self.watches if 0 < last_reads_from <= watch.op.invoked)
         empty = [watch for watch in final if not watch.seen]
-        for event in self.events.values() if empty else ():
-            if event.seen is None and (write := event.acknowledged) is not None:
-                text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
-                yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
+        if empty:
+            for event in self.events.values():
+                if event.seen is None and (write := event.acknowledged) is not None:
+                    text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
+                    yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
 
     def _event(self, value: Scalar) -> _Event:
         return self.events.setdefault(identity(value), _Event(value))
@@ -230,7 +231,8 @@ class _Log:
 
     def _order(self, watch: _Watch) -> Iterator[Anomaly]:
         """Report the first event that ``watch`` showed twice or out of revision order."""
-        at, shown = watch.start, set[_Place]()
+        at = watch.start
+        shown = set[_Place]()
         for place in watch.seen:
             revision, name = place
             whose = f"process {watch.op.process} had reached revision {at} of {self._name}"
@@ -268,7 +270,8 @@ class _Log:
     def _missed(self, watch: _Watch, place: _Place, where: str) -> Anomaly:
         """Return an anomaly saying that ``watch`` skipped the event at ``place``."""
         revision, name = place
-        event, writer = self.events[name], self._writer(name)
+        event = self.events[name]
+        writer = self._writer(name)
         said = (
             f"process {watch.op.process} watched {self._name} {where} without seeing {event} of "
             f"revision {revision}"

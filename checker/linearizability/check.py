@@ -127,7 +127,8 @@ def check(
     def judge(history: History, model: Model[State]) -> Verdict:
         # Threads would not help a model in Python, and would hide from us where it hangs.
         pool = map if isinstance(model, Guarded) else each
-        known, limits = model_for(history, model), budget or Budget()
+        known = model_for(history, model)
+        limits = budget or Budget()
         return after_initial_calls(history, partial(_check, known=known, budget=limits, each=pool))
 
     return judge_by(model, history, judge)
@@ -230,7 +231,8 @@ def _judge_near_linear(
     from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
     from hearsay.checker.linearizability.near_linear.choose import dispatch_all  # noqa: PLC0415
 
-    asked, among = set(wanted), history.ops
+    asked = set(wanted)
+    among = history.ops
     if len(asked) < len(parts) and len(among) <= SMALL_OPS_MAX:
         among = tuple(op for op in among if op.call.key in asked)
     columns = (history if among is history.ops else History(among)).columns()

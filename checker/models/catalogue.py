@@ -41,8 +41,19 @@ def _fixed(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
 
 
 _WITHOUT_BEGINNING: Final = (
-    *(MultiRegister, Mutex, OwnedMutex, ReentrantMutex, FencedMutex, SetModel, UniqueIds),
-    *(Queue, Stack, PriorityQueue, AppendList, KeyValueStore, VersionedRegister),
+    MultiRegister,
+    Mutex,
+    OwnedMutex,
+    ReentrantMutex,
+    FencedMutex,
+    SetModel,
+    UniqueIds,
+    Queue,
+    Stack,
+    PriorityQueue,
+    AppendList,
+    KeyValueStore,
+    VersionedRegister,
 )
 
 MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(

@@ -279,7 +279,8 @@ class Snapshot:
         """Return an equal state whose dicts have their entries in the opposite order."""
         if self._copy is copy:
             return dict(reversed(self._state.items()))
-        state, walk = self.copy(), _Walk(ordered=False)
+        state = self.copy()
+        walk = _Walk(ordered=False)
         walk.contents(state)
         for each in walk.dicts.values():
             for key in reversed(list(each)):

@@ -39,15 +39,17 @@ def judge_by(
     if is_stock(model):
         return judge(history, as_model(model))
     history = restore_calls(history, model)
-    for op in history.first_of_each_function() if model.independent_keys else ():
-        if "key" not in fields_of(op.call):
-            raise UserCodeFailed(
-                f"the model {model.name} has independent_keys, so every call needs a field key;"
-                f" {function_of(op.call)} has none"
-            )
+    if model.independent_keys:
+        for op in history.first_of_each_function():
+            if "key" not in fields_of(op.call):
+                raise UserCodeFailed(
+                    f"the model {model.name} has independent_keys, so every call needs a field key;"
+                    f" {function_of(op.call)} has none"
+                )
 
     def attempt(*, ordered: bool) -> Verdict:
-        claims, wrapped = _proved_claims(model), wrapped_calls(history)
+        claims = _proved_claims(model)
+        wrapped = wrapped_calls(history)
         guarded = Guarded(model, claims, ordered=ordered, wrapped=wrapped)
         verdict = judge(history, guarded)
         guarded.require_purity()

@@ -42,7 +42,8 @@ def check_invariants(sources: Iterable[Source]) -> Verdict | None:
     """
     findings = Violations()
     leaders: dict[int, Witness] = {}
-    seen, unfinished = [], None
+    seen = []
+    unfinished = None
     for source in sources:
         try:
             seen.append(source(Ledger(findings, leaders)))

@@ -275,7 +275,8 @@ class Ledger:
 
     def _log_ending_with(self, last: Sequence[KnownEntry]) -> dict[int, KnownEntry]:
         """Return the entries of a log by index, as far back as their terms are known."""
-        log, own = {entry.index: entry for entry in last if entry.term is not None}, last[0]
+        log = {entry.index: entry for entry in last if entry.term is not None}
+        own = last[0]
         while link := self._before.get((own.index, own.term)):
             own = log[link[0].index] = link[0]
         return log

@@ -116,7 +116,8 @@ class Electorate:
 
         A snapshot may skip over several membership changes at once.
         """
-        self._since, self._seen = max(self._since, index), here
+        self._since = max(self._since, index)
+        self._seen = here
 
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
         """Check that the node, as leader, is allowed to begin a membership change now.

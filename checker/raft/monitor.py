@@ -295,7 +295,8 @@ class _Node:
 
     def _role_changed(self, event: RoleChanged, here: Sighting) -> None:
         self._ballot.record_term(event, here)
-        stood, self._stands = self._stands, event.role == "candidate"
+        stood = self._stands
+        self._stands = event.role == "candidate"
         if event.role != "leader":
             self._replica.follows()
             return

@@ -109,7 +109,8 @@ def _since(claim: Claim) -> int:
 
 def _has_no_other_term(claim: Claim, leaders: dict[int, str]) -> bool:
     """Return whether other nodes led all the later terms that ``claim`` might stand for."""
-    node, last = claim.streak.polls[0].node, claim.next_term or 0
+    node = claim.streak.polls[0].node
+    last = claim.next_term or 0
     terms = range(claim.term + 1, last + 1)
     return bool(terms) and all(leaders.get(term, node) != node for term in terms)
 

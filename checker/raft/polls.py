@@ -222,7 +222,8 @@ class _Replay:
         self._log: list[LogEntry] = []
 
     def readings(self, life: PolledLife) -> Iterator[_Reading]:
-        status, first = Status(), 0
+        status = Status()
+        first = 0
         reads: list[_Read] = []
         for place, poll in enumerate(life.polls):
             if isinstance(poll, StatusPoll):
@@ -361,7 +362,7 @@ def _end(poll: LogPoll) -> int:
 def _leaps(poll: LogPoll) -> Iterator[Leap]:
     """Yield the leaps that lead to the entries which ``poll`` adds."""
     start, stop = poll.kept
-    indexes = [stop - 1] * (start < stop) + [entry.index for entry in poll.added]
+    indexes = ([stop - 1] if start < stop else []) + [entry.index for entry in poll.added]
     return ((before, index) for before, index in pairwise(indexes) if index != before + 1)
 
 

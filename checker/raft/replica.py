@@ -359,7 +359,9 @@ class Replica:
         self._written = deque([recovered])
 
     def _replace_log(self, last: Prefix) -> None:
-        log, missing, prefix = self._log, [], last
+        log = self._log
+        missing = []
+        prefix = last
         while prefix.index >= len(log) or log[prefix.index] is not prefix:
             missing.append(prefix)
             prefix = prefix.parent

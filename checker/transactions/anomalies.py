@@ -226,10 +226,8 @@ def _headline(cycle: Cycle, words: Words) -> str:
     """Say what happened in a cycle, with the processes and keys concerned."""
     missed = cycle.steps[-1]
     if cycle.name == "G-cursor" and len(cycle.steps) == 2:
-        key, seen = (
-            words.key(missed.key),
-            words.describe_read(words.reads(missed.src, missed.key)[-1]),
-        )
+        key = words.key(missed.key)
+        seen = words.describe_read(words.reads(missed.src, missed.key)[-1])
         return (
             f"Lost update on {key}: {words.processes(missed.src)} read {seen} and wrote {key}, "
             f"on top of a write of {words.processes(missed.dst)} that it had not seen"
@@ -297,7 +295,8 @@ def _writer(inferred: Inferred, version: int) -> int:
 
 def _misses(inferred: Inferred, words: Words, m: int, writer: int, lists: bool) -> bool:
     """Return whether the read ``m`` certainly saw its key as it was before ``writer`` wrote it."""
-    key, seen = int(inferred.columns.key[m]), words.last_seen(m)
+    key = int(inferred.columns.key[m])
+    seen = words.last_seen(m)
     made = words.writes(writer, key)
     if not made or (seen >= 0 and inferred.writes.repeated[seen]):
         return False
@@ -461,7 +460,8 @@ class _Reads:
         )
 
     def explain_disordered(self, m: int) -> Finding:
-        key, row = int(self._columns.key[m]), self._row(m)
+        key = int(self._columns.key[m])
+        row = self._row(m)
         own = self._words.writes(row, key)
         later = int(self._columns.argument[m])
         earlier = own[own.index(later) - 1]
@@ -537,7 +537,8 @@ def _lost_updates(inferred: Inferred, words: Words) -> Iterator[Finding]:
         key = int(slot) - versions if initial else int(columns.version_key[slot])
         read = words.describe_read(words.reads(int(one), key)[-1])
         rows = (int(one), int(other))
-        name, said = words.key(key), [words.wrote(row, key) for row in rows]
+        name = words.key(key)
+        said = [words.wrote(row, key) for row in rows]
         who = [words.processes(row) for row in rows]
         if who[0] == who[1]:
             who[1] = "another transaction of the same process"

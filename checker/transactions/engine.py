@@ -22,8 +22,13 @@ Below that, plain Python finishes in less time than numba needs to start.
 _KERNELS: Final = {
     name: function
     for module in (
-        *(kernels, list_kernels, register_kernels, graph_kernels),
-        *(polygraph_kernels, timeline_kernels, visibility_kernels),
+        kernels,
+        list_kernels,
+        register_kernels,
+        graph_kernels,
+        polygraph_kernels,
+        timeline_kernels,
+        visibility_kernels,
     )
     for name, function in vars(module).items()
     if isinstance(function, FunctionType) and function.__module__ == module.__name__

@@ -117,10 +117,12 @@ def _of_list(
             what = f"whose append to {name} did not land after everything that T1 had read"
             yield "writes-follow-reads", session.read_by, what
     if lengths and max(lengths) > session.read:
-        session.read, session.read_by = max(lengths), row
+        session.read = max(lengths)
+        session.read_by = row
     # An append of unknown outcome may take effect after later calls of its process.
     if places and max(places) > session.written and inferred.columns.outcome[row] == OK:
-        session.written, session.written_by = max(places), row
+        session.written = max(places)
+        session.written_by = row
 
 
 def _of_register(

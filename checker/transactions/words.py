@@ -43,7 +43,8 @@ class Words:
 
         Example: ``append x 3; read y -> [1 2]``.
         """
-        columns, every = self._columns, self.micro_of(row)
+        columns = self._columns
+        every = self.micro_of(row)
         shown: Sequence[int] = every
         if keys is not None and len(every) > _STEPS_SHOWN:
             shown = [m for m in every if int(columns.key[m]) in keys]
@@ -103,7 +104,10 @@ class Words:
         end = versions.index(up_to) + 3 if up_to in versions else len(versions)
         elements = [*first, *(columns.values[version] for version in versions[:end])]
         shown = [describe_value(element) for element in elements[-_LIST_SHOWN:]]
-        before, after = ["..."] * (len(elements) > _LIST_SHOWN), ["..."] * (end < len(versions))
+        before, after = (
+            ["..."] if len(elements) > _LIST_SHOWN else [],
+            ["..."] if end < len(versions) else [],
+        )
         return f"[{' '.join(before + shown + after)}]"
 
     def initial(self, key: int) -> str:
@@ -152,7 +156,8 @@ class Words:
 
         Example: ``read x -> [1] and then appended 2``.
         """
-        columns, said = self._columns, list[str]()
+        columns = self._columns
+        said = list[str]()
         key = int(columns.key[m])
         row = int(self._inferred.writes.txn_of[m])
         for before in range(m - 1, int(columns.offset[row]) - 1, -1):

@@ -103,7 +103,8 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
             # Finalizers and signal handlers run in between, and must not be interrupted.
             return count if _PLAIN in frame.f_globals else None
 
-        function, tracer = _plain(self.py_func), sys.gettrace()
+        function = _plain(self.py_func)
+        tracer = sys.gettrace()
         # Machine integers wrap around, where numpy warns and Python's own do not fit.
         with np.errstate(over="ignore"), suppress(_TooLong, OverflowError):
             sys.settrace(enter)
@@ -146,7 +147,8 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
         if not self._has_cache():
             yield
             return
-        folder, end = Path(self.stats.cache_path), monotonic_seconds() + _TURN_SECONDS
+        folder = Path(self.stats.cache_path)
+        end = monotonic_seconds() + _TURN_SECONDS
         folder.mkdir(parents=True, exist_ok=True)
         with (folder / f"{self.py_func.__module__}.{self.__name__}.lock").open("w") as lock:
             while monotonic_seconds() < end:

@@ -116,13 +116,15 @@ def walk(directory: Path) -> dict[Path, os.stat_result]:
 
     Links are listed, and not followed.
     """
-    found, mounted = {}, mounted_in(directory)
-    for parent, folders, files in () if directory.is_symlink() else os.walk(directory):
-        folders[:] = (name for name in folders if Path(parent, name) not in mounted)
-        for path in (Path(parent, name) for name in (*folders, *files)):
-            with suppress(FileNotFoundError):
-                if path not in mounted:
-                    found[path] = path.lstat()
+    found = {}
+    mounted = mounted_in(directory)
+    if not directory.is_symlink():
+        for parent, folders, files in os.walk(directory):
+            folders[:] = (name for name in folders if Path(parent, name) not in mounted)
+            for path in (Path(parent, name) for name in (*folders, *files)):
+                with suppress(FileNotFoundError):
+                    if path not in mounted:
+                        found[path] = path.lstat()
     return found
 
 

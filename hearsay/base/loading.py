@@ -40,7 +40,8 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     """
     place, colon, name = where.rpartition(":")
     if not colon:
-        place, name = where, kind.__name__.lower()
+        place = where
+        name = kind.__name__.lower()
     try:
         found = getattr(in_time(_imported, place, seconds=IMPORT_MAX_S), name, None)
         if isinstance(found, type) and issubclass(found, kind):
@@ -140,9 +141,10 @@ def _imported(place: str) -> ModuleType:
     path = Path(place).resolve()
     # A downloaded run may name Hearsay's code while the current directory is that run's.
     is_ours = is_own(path) if place.endswith(".py") else place.partition(".")[0] == "hearsay"
-    for folder in () if is_ours else map(str, (path.parent, Path.cwd())):
-        if folder not in sys.path:
-            sys.path.append(folder)
+    if not is_ours:
+        for folder in map(str, (path.parent, Path.cwd())):
+            if folder not in sys.path:
+                sys.path.append(folder)
     if not place.endswith(".py"):
         return importlib.import_module(place)
     name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"

@@ -24,8 +24,17 @@ _LOOKS: Final = 20
 """A call hangs if it is found running this many times in a row."""
 
 MISTAKES: Final = (
-    *(TypeError, AttributeError, NameError, ImportError, SyntaxError, AssertionError),
-    *(NotImplementedError, RecursionError, LookupError, ArithmeticError, ValueError),
+    TypeError,
+    AttributeError,
+    NameError,
+    ImportError,
+    SyntaxError,
+    AssertionError,
+    NotImplementedError,
+    RecursionError,
+    LookupError,
+    ArithmeticError,
+    ValueError,
 )
 """Exception types that indicate a bug in the user's code rather than a failure of the system.
 

@@ -73,7 +73,8 @@ def deadlines_suspended() -> Iterator[None]:
 
     Contexts may be nested, but only one thread at a time may be in one.
     """
-    outer, now = _STOPWATCH.stopped_at, _STOPWATCH.read()
+    outer = _STOPWATCH.stopped_at
+    now = _STOPWATCH.read()
     _STOPWATCH.stopped_at = now
     try:
         yield

@@ -158,16 +158,18 @@ class _Survey:
 
     def _possible(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
         possible = []
-        for value in dict.fromkeys(values) if self._is_open(name) else ():
-            if why := self._obstacle({name: value}):
-                self._left_out[why].append(f"{name} {value}")
-            else:
-                possible.append(value)
+        if self._is_open(name):
+            for value in dict.fromkeys(values):
+                if why := self._obstacle({name: value}):
+                    self._left_out[why].append(f"{name} {value}")
+                else:
+                    possible.append(value)
         return tuple(possible)
 
     def _workloads(self) -> list[str]:
         """Return the default workload, and then the others that the system lists."""
-        listed, entry = list(workloads_of(self._system)), SYSTEMS.get(self._options.system)
+        listed = list(workloads_of(self._system))
+        entry = SYSTEMS.get(self._options.system)
         if self._options.system == BUILT_IN:
             listed = [*_ALL_COMMANDS, *STEP_WORKLOADS, *WORKLOADS]
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
@@ -205,7 +207,8 @@ class _Survey:
         return all(variant.allows(kind) or not usual.allows(kind) for kind in kinds)
 
     def _of_clients(self) -> dict[str, tuple[str, ...]]:
-        usual, entry = self._options.operation_timeout_ms, SYSTEMS.get(self._options.system)
+        usual = self._options.operation_timeout_ms
+        entry = SYSTEMS.get(self._options.system)
         # With less time than its own default, a slow system would seem to hang.
         timeouts = [max(usual, LONG_TIMEOUT_MS), usual]
         if self._pool:  # Its runs are dense, and the next fault waits for calls that hang.
@@ -303,7 +306,9 @@ def _tolerated(
     """Return the journal names of each possible kind of fault, and why not for each other."""
     nodes = node_names(options)
     catalogue = catalogue_of(system)
-    supported, kinds, reasons = catalogue.supported(nodes), {}, {}
+    supported = catalogue.supported(nodes)
+    kinds = {}
+    reasons = {}
     for kind in candidates:
         if kind not in supported:
             reasons[kind] = catalogue.why_not(kind, nodes)
@@ -316,7 +321,8 @@ def _tolerated(
 
 def _beyond_guarantee(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
-    name, nodes = type(system).__name__, node_names(options)
+    name = type(system).__name__
+    nodes = node_names(options)
     faults = faults_of(catalogue.forms(kind, nodes))
     if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"

@@ -373,7 +373,8 @@ class Conductor:
 
     def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[Ran]:
         """Return the failed runs to shrink, as far as their live trials fit into ``seconds``."""
-        chosen, budget = [], self.spec.budget
+        chosen = []
+        budget = self.spec.budget
         seconds = min(seconds, (budget.seconds or math.inf) - self.seconds)
         for ran in to_shrink(groups, budget.groups):
             trials_s = TRIALS_MIN * ran.seconds / min(self._workers.count, default_jobs())

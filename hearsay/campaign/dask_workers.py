@@ -86,7 +86,8 @@ class DaskWorkers:
             EnvironmentFailure: A worker cannot work at all, for example because the directory of
                 the run store is missing on its machine.
         """
-        waiting, handed = iter(items), dict[Any, Item]()
+        waiting = iter(items)
+        handed = dict[Any, Item]()
         self._hand_out(waiting, handed)
         while handed:
             with suppress(TimeoutError):

@@ -107,7 +107,8 @@ def _covered(summary: Summary) -> Iterator[str]:
 
 def _bounded(parts: Iterable[str]) -> Iterator[str]:
     """Yield the first ``parts`` that fill a section, and then the number of the others."""
-    rest, size = iter(parts), 0
+    rest = iter(parts)
+    size = 0
     for part in rest:
         if size > SECTION_BYTES_MAX:
             yield f"- … and {1 + sum(1 for _ in rest):,} more; `summary.html` has them all."

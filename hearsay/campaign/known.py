@@ -133,7 +133,8 @@ def entries_for(failures: Iterable[tuple[str, Task, Collection[str]]]) -> list[s
     """
     listed: list[tuple[dict[str, str], set[str]]] = []
     for signature, task, faults in sorted(failures, key=lambda it: len(it[2])):
-        system, workload = Path(task.given.get("system", "")).name, task.given.get("workload", "")
+        system = Path(task.given.get("system", "")).name
+        workload = task.given.get("workload", "")
         fields = {"signature": signature, "system": system, "workload": workload}
         if not any(other == fields and fewer.issubset(faults) for other, fewer in listed):
             listed.append((fields, set(faults)))

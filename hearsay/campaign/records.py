@@ -85,7 +85,7 @@ def subject_of(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Subject:
         changes += _git(folder, "ls-files", "--others", "--", *own) if own else ""
         head = _git(folder, "rev-parse", "--verify", "--short=12", "HEAD")
         return Subject(
-            commit=head + "+" * bool(changes) if head else None,
+            commit=head + ("+" if changes else "") if head else None,
             changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
             repository=top,
             versions=versions,

@@ -28,15 +28,16 @@ from hearsay.planning.faults import FAULT_MARGIN_S, read_fault_time
 Value: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""
 
-WORKLOAD, FAULTS, NODES, TIME, TIMEOUT, RATE = (
-    "workload",
-    "faults",
-    "nodes",
-    "time",
-    "timeout",
-    "rate",
-)
-AT_ONCE, AT_EVENTS, CLIENTS, KEYS = "at_once", "at_events", "clients", "keys-active"
+WORKLOAD = "workload"
+FAULTS = "faults"
+NODES = "nodes"
+TIME = "time"
+TIMEOUT = "timeout"
+RATE = "rate"
+AT_ONCE = "at_once"
+AT_EVENTS = "at_events"
+CLIENTS = "clients"
+KEYS = "keys-active"
 SETTING: Final = "set "
 """The prefix of the names that stand for settings of the system."""
 MACHINE: Final = "machine "
@@ -197,7 +198,8 @@ class _Order:
     """Counts what the runs so far have tried, and chooses the next."""
 
     def __init__(self, choices: Choices, rng: random.Random) -> None:
-        self._choices, self._rng = choices, rng
+        self._choices = choices
+        self._rng = rng
         self._conflicts = {*choices.conflicts, *((b, a) for a, b in choices.conflicts)}
         self._own = [kind for kind in choices.kinds if kind not in FAULT_KINDS]
         self._themes = [theme for theme in _THEMES if self._is_possible(theme)]

@@ -41,7 +41,8 @@ def sizes_for(
         _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
         for mode in filter(None, modes)
     ]
-    slowest_s, room_s = max(it or 0 for it in measured), seconds_left - LIVE_OVERHEAD_S
+    slowest_s = max(it or 0 for it in measured)
+    room_s = seconds_left - LIVE_OVERHEAD_S
     wait_s = min(room_s, max(2 * slowest_s, wait_max_s if None in measured else 0))
     sizes: dict[str, float] = {}
     if wait_s > _USUAL_WAIT_S and not options.failover_time_s:

@@ -125,7 +125,8 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
     Raises:
         BadInput: The file or an option is wrong; the message names its line and field, or its flag.
     """
-    file, typed = TomlFile(path), typed or {}
+    file = TomlFile(path)
+    typed = typed or {}
     limits = (name for name in CampaignBudget.__struct_fields__ if name.endswith("seconds"))
     spec = file.decode(Spec, durations=[("budget", name) for name in limits])
     spec = replace(
@@ -176,8 +177,10 @@ def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
     ``typed`` has the options of ``hearsay run`` that all its runs have, and the first seed.
     """
     chosen = dict(typed)
-    text, system = json.dumps(chosen, sort_keys=True), chosen.get("system", BUILT_IN)
-    count, seed = min(RANDOM_RUNS_MAX, max(10, round(seconds))), chosen.pop("seed", None)
+    text = json.dumps(chosen, sort_keys=True)
+    system = chosen.get("system", BUILT_IN)
+    count = min(RANDOM_RUNS_MAX, max(10, round(seconds)))
+    seed = chosen.pop("seed", None)
     seeds = Fresh(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
     spec = Spec(
         matrix=(Matrix(world="live", randomize=True, seeds=seeds, **chosen),),
@@ -213,7 +216,8 @@ def known_of(spec: Spec) -> tuple[KnownFailure, ...]:
         return ()
     runs = [given for matrix in spec.matrix for given in combinations(matrix)]
     names = [given.get("system", BUILT_IN) for given in runs]
-    workloads, faults = [given["workload"] for given in runs if "workload" in given], list[str]()
+    workloads = [given["workload"] for given in runs if "workload" in given]
+    faults = list[str]()
     for name, given in zip(names, runs, strict=True):
         system = with_settings(load_system(name), given.get("settings", {}))
         workloads += workloads_of(system)

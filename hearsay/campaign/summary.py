@@ -521,7 +521,8 @@ def coverage_of(
 def _coverage(
     numbered: Mapping[int, Choices], tasks: Sequence[Task], findings: Findings
 ) -> Coverage:
-    starts, every = Starts(tasks, findings), list(numbered.values())
+    starts = Starts(tasks, findings)
+    every = list(numbered.values())
     runs = [(tasks[ran.task], ran) for ran in findings.ran.values()]
     own = [(it, task, ran) for n, it in numbered.items() for task, ran in runs if task.choices == n]
     impact = _impact(ran for _, _, ran in own)
@@ -539,7 +540,8 @@ def _coverage(
     reached: dict[str, tuple[str, ...]] = {}
     not_reached: dict[str, tuple[str, ...]] = {}
     for name, text in (value for value in values if value not in dropped):
-        listed, typed = reached if (name, text) in seen else not_reached, name.replace("_", "-")
+        listed = reached if (name, text) in seen else not_reached
+        typed = name.replace("_", "-")
         listed[typed] = (*listed.get(typed, ()), text)
     first = every[0]
     return Coverage(

@@ -20,7 +20,8 @@ def headline(summary: Summary) -> str:
 
 def sentence(summary: Summary) -> str:
     """Say in one sentence what the campaign found."""
-    failing, done = summary.counts["invalid"], format_count(summary.done, "run")
+    failing = summary.counts["invalid"]
+    done = format_count(summary.done, "run")
     causes = sum(group.verdict == "invalid" for group in summary.groups)
     known = summary.counts[KNOWN]
     if failing:

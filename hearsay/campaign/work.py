@@ -77,7 +77,8 @@ def perform(place: WorkerSettings, item: Item) -> Record:
         EnvironmentFailure: This worker cannot find the campaign in the run store.
     """
     require_store(place)
-    clock, watcher = RunClock(), _Unattended()
+    clock = RunClock()
+    watcher = _Unattended()
     try:
         match item:
             case Run(task=task):
@@ -91,11 +92,14 @@ def perform(place: WorkerSettings, item: Item) -> Record:
             case _:
                 assert_never(item)
     except BadInput as error:
-        problem, is_bad_input = str(error), True
+        problem = str(error)
+        is_bad_input = True
     except (HearsayError, HistoryError, OSError) as error:
-        problem, is_bad_input = str(error), False
+        problem = str(error)
+        is_bad_input = False
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
-        problem, is_bad_input = _crash(error), False
+        problem = _crash(error)
+        is_bad_input = False
     record = failure_record(item, problem, _seconds(clock))
     if isinstance(record, Ran):
         return structs.replace(record, is_bad_input=is_bad_input, logs=_name(watcher.directory))
@@ -169,9 +173,11 @@ class _Unattended(RunWatcher):
 def _do(
     place: WorkerSettings, task: Task, watcher: RunWatcher, seconds_left: float | None = None
 ) -> JudgedRun:
-    seconds, keep = place.budget.check_seconds, place.keep == "all"
+    seconds = place.budget.check_seconds
+    keep = place.keep == "all"
     if task.live:
-        store, spec = _store(place), resolve(task.options())
+        store = _store(place)
+        spec = resolve(task.options())
         limit_s = max(place.budget.task_seconds - _ENDING_S, place.budget.task_seconds / 2)
         if seconds_left is not None:
             planned_s = task.expected_seconds + (spec.options.failover_time_s or 0)

@@ -31,8 +31,10 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     ``more`` holds extra lines to print at the end.  Of an invalid run only the first violation is
     shown; ``hearsay explain`` prints the full details.
     """
-    verdict, path = run.overall, shlex.quote(str(run.path))
-    counts, warnings = _statistics_lines(run), [f"warning: {it}" for it in run.warnings]
+    verdict = run.overall
+    path = shlex.quote(str(run.path))
+    counts = _statistics_lines(run)
+    warnings = [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
         counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
         warnings[:0] = fault_lines(run.events)

@@ -28,9 +28,26 @@ WORKERS: Final = "Workers"
 OUTPUT: Final = "Output"
 
 _HEADINGS: Final = (
-    *(YOUR_SYSTEM, HISTORIES, BUILT_IN_CLUSTER, "Commands", "Arguments"),
-    *(CAMPAIGN, WORKERS, SYSTEM, RUN, CLIENTS, FAULTS, CHECKING, TRANSACTIONS, READING),
-    *(SELECTING, OPERATIONS, DELETING, "Options", OUTPUT, ONLY_BUILT_IN),
+    YOUR_SYSTEM,
+    HISTORIES,
+    BUILT_IN_CLUSTER,
+    "Commands",
+    "Arguments",
+    CAMPAIGN,
+    WORKERS,
+    SYSTEM,
+    RUN,
+    CLIENTS,
+    FAULTS,
+    CHECKING,
+    TRANSACTIONS,
+    READING,
+    SELECTING,
+    OPERATIONS,
+    DELETING,
+    "Options",
+    OUTPUT,
+    ONLY_BUILT_IN,
 )
 """All headings, in the order in which they are shown."""
 

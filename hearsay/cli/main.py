@@ -245,7 +245,9 @@ def translate(arguments: Sequence[str]) -> list[str]:
     """Return lines that give our command for the arguments of ``maelstrom``; none for others."""
     if not arguments or arguments[0] not in ("run", "test"):
         return []
-    words, remarks, rest = list[str](), list[str](), list(arguments[1:])
+    words = list[str]()
+    remarks = list[str]()
+    rest = list(arguments[1:])
     flags = {word.partition("=")[0] for word in rest}
     if flags.isdisjoint({*_SPELLINGS, *_LEFT_OUT}):
         return []

@@ -71,7 +71,8 @@ def list_pages() -> ExitCode:
 
 def show_page(name: str) -> ExitCode:
     """Print a page: laid out in a terminal, and as it is in a pipe."""
-    path, console = find_page(name), Terminal()
+    path = find_page(name)
+    console = Terminal()
     text = _DIRECTIVE.sub(lambda found: _entry(found[1]), path.read_text(encoding="utf-8"))
     if path.suffix == ".md" and console.is_terminal:
         console.print(Page(text), soft_wrap=False)
@@ -82,7 +83,8 @@ def show_page(name: str) -> ExitCode:
 
 def _entry(name: str) -> str:
     """Return a list item for a public name: its parameters, and how its docstring begins."""
-    thing, call = resolve_name(name), ""
+    thing = resolve_name(name)
+    call = ""
     if not (callable(thing) or inspect.ismodule(thing)):  # A constant has its type's docstring.
         return f"- `{name} = {thing}`"
     if inspect.isfunction(thing) or is_dataclass(thing) or hasattr(thing, "__struct_fields__"):
@@ -111,8 +113,9 @@ class _WholeTable(TableElement):
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for table in super().__rich_console__(console, options):
-            for column in table.columns if isinstance(table, Table) else ():
-                column.overflow = "fold"
+            if isinstance(table, Table):
+                for column in table.columns:
+                    column.overflow = "fold"
             yield table
 
 

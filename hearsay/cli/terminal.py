@@ -147,7 +147,8 @@ def _aligned(column: list[Text], justify: str) -> list[Text]:
 def _row_lines(
     cells: Sequence[Text], names: Sequence[str], starts: Sequence[int], width: int
 ) -> Iterator[Text]:
-    line, below = Text(), list[Text]()
+    line = Text()
+    below = list[Text]()
     for cell, name, start in zip(cells, names, starts, strict=True):
         if not cell.plain.strip():
             continue
@@ -158,7 +159,7 @@ def _row_lines(
             line.append(" " * (start - line.cell_len)).append(first, cell.style)
             below += (Text(" " * start).append(row, cell.style) for row in rest)
             continue
-        said = f"  {name}{': ' * bool(name)}{cell.plain.strip()}"
+        said = f"  {name}{': ' if name else ''}{cell.plain.strip()}"
         if name and len(below) == 1 and below[-1].cell_len + cell_len(said) <= width:
             below[-1].append(said, cell.style)
         else:

@@ -103,7 +103,8 @@ class FaultScheduler:
         self._pending = None
 
     def record_injection(self, began: FaultBegan, next_op: int) -> None:
-        fault, elapsed = began.fault, began.time - self.start
+        fault = began.fault
+        elapsed = began.time - self.start
         self.reactions.record_fault(began)
         self.reactions.restart(elapsed, next_op)
         if not self._faults[fault].holds:

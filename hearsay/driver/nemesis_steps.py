@@ -84,7 +84,8 @@ class NemesisSteps:
                 assert_never(step)
 
     async def _inject(self, number: int) -> None:
-        fault, held = self._schedule.steps[number].fault, self._injected.values()
+        fault = self._schedule.steps[number].fault
+        held = self._injected.values()
         there = self._driver.place_of_event(number)
         try:
             async with self._patience():

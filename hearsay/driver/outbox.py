@@ -27,5 +27,6 @@ class Outbox:
 
     def take(self) -> tuple[Effect, ...]:
         """Return the effects so far, and forget them."""
-        effects, self._effects = tuple(self._effects), []
+        effects = tuple(self._effects)
+        self._effects = []
         return effects

@@ -91,7 +91,8 @@ class ProcessPool:
 
     def postpone(self, later: Callable[[Nanos], Nanos]) -> None:
         """Move each deadline to ``later(deadline)``."""
-        waiting, self.in_flight = self.in_flight, CallsInFlight()
+        waiting = self.in_flight
+        self.in_flight = CallsInFlight()
         for process, it in waiting.items():
             self.in_flight.add(process, CallInFlight(it.op, it.call, later(it.deadline)))
 

@@ -61,7 +61,8 @@ def _cycle(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
 def _order(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
     """Yield a node for each operation, and edges for their order in real time."""
     ops = [history.op(index) for index in anomaly.evidence]
-    clock, elements = clock_for(ops), elements_at_issue(anomaly, history)
+    clock = clock_for(ops)
+    elements = elements_at_issue(anomaly, history)
     for op in ops:
         where = f" at {op.node}" if op.node else ""
         answer = describe_outcome(op.call, op.outcome, abridger(op, elements))

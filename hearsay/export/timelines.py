@@ -119,7 +119,8 @@ def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
         if free:
             lane = heapq.heappop(free)
         else:
-            lane, used = used, used + 1
+            lane = used
+            used = used + 1
         heapq.heappush(busy, (ended, lane))
         yield lane
 
@@ -257,7 +258,8 @@ def _steps(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -
                 )
             )
     times = [step.at for step in steps]
-    begin, end = min(times, default=0), max(times, default=0)
+    begin = min(times, default=0)
+    end = max(times, default=0)
     steps += [
         _Step(at=event.at, order=0, host=node, text=describe_event(event))
         for node in sorted(traces, key=by_number)

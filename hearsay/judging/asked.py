@@ -117,7 +117,8 @@ class Unpromised(BadInput):
     def __init__(self, workload: str, promise: str, about: str, fitting: str) -> None:
         super().__init__(workload, promise, about, fitting)  # So that it can be pickled.
         self.reason = f"the system guarantees {promise}, which says nothing about {about}"
-        self._workload, self._fitting = workload, fitting
+        self._workload = workload
+        self._fitting = fitting
 
     def __str__(self) -> str:
         return (

@@ -88,7 +88,7 @@ def add_diagnoses(
         return verdict
     diagnosed = [_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies]
     # Most simulations also lose messages and crash nodes at random, which no history lists.
-    calm = f"no {'planned ' * is_simulated}fault had begun by then"
+    calm = f"no {'planned ' if is_simulated else ''}fault had begun by then"
     if not history.faults and not is_simulated:
         calm = "this run had no faults"
     # A value that was there before the run can pass for an old value of this run.
@@ -144,7 +144,8 @@ def diagnose_by_messages(
 
     ``messages`` must be all messages of the run.
     """
-    node, element = lost.read.node, describe_value(lost.element)
+    node = lost.read.node
+    element = describe_value(lost.element)
     received = [
         message
         for message in messages

@@ -86,7 +86,8 @@ class Inspector:
 
         If all messages were recorded, the default for a lost element is what became of them.
         """
-        lost, path = lost_addition(self.history, anomaly), RunDirectory(self.directory).messages
+        lost = lost_addition(self.history, anomaly)
+        path = RunDirectory(self.directory).messages
         if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
             return diagnose_by_messages(self.history, lost, read_messages(path))
         return diagnose_by_faults(self.history, anomaly)

@@ -46,7 +46,8 @@ def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> 
     marks = [note.time for note in notes if note.topic == "main-phase"]
     if record.is_simulated or len(marks) < 2:
         return []
-    options, main = record.options, _Span(marks[0], marks[1])
+    options = record.options
+    main = _Span(marks[0], marks[1])
     calls = [op for op in history.ops if op.invoked <= main.ended and op.outcome is not UNFINISHED]
     calm = list(_between(history.faults, main, options.operation_timeout_ms * SECOND // 1000))
     undisturbed = [call for span in calm for call in _begun_in(span, calls)]

@@ -139,7 +139,8 @@ class Judgement:
         Raises:
             ReportError: It could not be made or written.
         """
-        file, page = Path(path), self._page()
+        file = Path(path)
+        page = self._page()
         with writing(file, ReportError):
             replace_file(file, page.encode("utf-8", "xmlcharrefreplace"))
         return file
@@ -162,7 +163,7 @@ class Judgement:
         if not 0 < len(self.history.ops) <= EMBEDDED_OPS_MAX:
             return shown
         return (
-            f"{shown}<details{' open' * bool(self.anomalies)}><summary>Report</summary>"
+            f"{shown}<details{' open' if self.anomalies else ''}><summary>Report</summary>"
             f'<iframe sandbox="allow-scripts" style="width: 100%; height: 40em; border: 0"'
             f' srcdoc="{escape(self._page())}"></iframe></details>'
         )

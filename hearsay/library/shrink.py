@@ -218,7 +218,9 @@ class _Trials:
         self.ending = "done"
         self._is_late = False
         self._search = search
-        self._seconds, self._runs_max, self._jobs = seconds, runs_max, jobs
+        self._seconds = seconds
+        self._runs_max = runs_max
+        self._jobs = jobs
         self._deadline = monotonic_seconds() + seconds
         self._overhead_s = 0.0
         self._troubles_in_a_row = 0
@@ -266,7 +268,9 @@ class _Result:
     """The best candidate so far, as a run in the store; each replaces the one before."""
 
     def __init__(self, store: RunStore, campaign: str, state: ShrinkResult) -> None:
-        self._store, self._campaign, self._state = store, campaign, state
+        self._store = store
+        self._campaign = campaign
+        self._state = state
         self._stored: list[RunDirectory] = []
 
     def update(self, search: LiveSearch, trials: _Trials) -> ShrinkResult:
@@ -310,7 +314,8 @@ class _Unattended(RunWatcher):
 
 def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) -> _Outcome:
     """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
-    options, began = options_of(original, trial.candidate), monotonic_seconds()
+    options = options_of(original, trial.candidate)
+    began = monotonic_seconds()
     if trial.seed is not None:
         options = structs.replace(options, machine=options.machine | {"seed": str(trial.seed)})
     store = RunStore(scratch / str(trial.number))

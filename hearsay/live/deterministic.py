@@ -110,7 +110,8 @@ def read_machine(run: RunDirectory) -> MachineRecord:
             f"{run.path} broke off, so it cannot be replayed; make it again with:"
             f" {run.read_record().command}"
         )
-    record, move = read_json(run.machine, MachineRecord), move_of(run, repeats=True)
+    record = read_json(run.machine, MachineRecord)
+    move = move_of(run, repeats=True)
     if move.old == move.new:
         return record
     # The original's search paths would lead to the programs and modules of the other checkout.
@@ -189,7 +190,8 @@ def _asked(run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool) ->
 
 
 def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> MachineJob:
-    options, around = run.read_record().options, Inheritance.here()
+    options = run.read_record().options
+    around = Inheritance.here()
     if original is not None and Path(original.inheritance.folder).is_dir():
         # A replay may be started anywhere, but it must use the packages that are installed now.
         modules = tuple(dict.fromkeys((*around.modules, *original.inheritance.modules)))
@@ -208,7 +210,8 @@ def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> Ma
 
 def _attributes(spec: RunSpec) -> dict[str, str]:
     """Describe the user's system and workload, but for what the options set on them."""
-    options, described = spec.options, {}
+    options = spec.options
+    described = {}
     for place, owner, base, given in (
         (options.system, spec.system, System, options.settings),
         (options.workload, spec.workload, Workload, options.workload_options),
@@ -299,7 +302,8 @@ def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
     spec = resolve(asked.options, schedule)
     require_environment(spec)
     tell("attributes", _attributes(spec))
-    run, clock = RunDirectory(INSIDE), RunClock()
+    run = RunDirectory(INSIDE)
+    clock = RunClock()
     clock.began_at = START_NS
     run.nodes.mkdir()
 

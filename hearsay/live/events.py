@@ -105,7 +105,11 @@ class EventWatch:
 # --------------------------------------------------------------------------------------
 # Learn at once which files change in a tree of directories, from Linux's inotify(7).
 
-_MODIFY, _MOVED_FROM, _MOVED_TO, _CREATE, _DELETE = 0x2, 0x40, 0x80, 0x100, 0x200
+_MODIFY = 0x2
+_MOVED_FROM = 0x40
+_MOVED_TO = 0x80
+_CREATE = 0x100
+_DELETE = 0x200
 _ONLY_DIRECTORY, _DONT_FOLLOW, _IS_DIRECTORY = 0x100_0000, 0x200_0000, 0x4000_0000
 _WANTED: Final = _MODIFY | _MOVED_FROM | _MOVED_TO | _CREATE | _DELETE
 _HEADER: Final = struct.Struct("iIII")
@@ -152,8 +156,9 @@ class FileChanges:
             with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
                 watch = call_libc("inotify_add_watch", self._descriptor, bytes(directory), mask)
                 self._directories[watch] = directory
-                for path in directory.iterdir() if self._is_deep else ():
-                    files += self._watch(path) if path.is_dir() else [path]
+                if self._is_deep:
+                    for path in directory.iterdir():
+                        files += self._watch(path) if path.is_dir() else [path]
         except OSError as error:
             raise _used_up("max_user_watches", error) from error
         return files
@@ -167,7 +172,8 @@ class FileChanges:
                     self._on_change(file)
 
     def _events(self) -> Iterator[tuple[Path, int]]:
-        data, at = os.read(self._descriptor, _READ_MAX), 0
+        data = os.read(self._descriptor, _READ_MAX)
+        at = 0
         while at < len(data):
             watch, mask, _, length = _HEADER.unpack_from(data, at)
             at += _HEADER.size + length

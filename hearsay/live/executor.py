@@ -104,7 +104,8 @@ class LiveRun:
         self._interrupts: set[str] = set()
         self.is_signalled = False
         """Whether the first interrupt of the run came from a signal."""
-        self._stuck, self._has_warned = 0, False
+        self._stuck = 0
+        self._has_warned = False
         self._overload_due = 0
         self._starting: Collection[NodeId] = []
         self._diversion: Callable[[], Awaitable[None]] | None = None
@@ -190,7 +191,8 @@ class LiveRun:
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
         effects = self._allow_for_stalls()
-        completions, self._completions = sorted(self._completions), []
+        completions = sorted(self._completions)
+        self._completions = []
         for at_ns, process, outcome in completions:
             ended = Nanos(at_ns - self._clock.began_at)
             effects += self._driver.record_completion(process, outcome, ended)
@@ -201,7 +203,8 @@ class LiveRun:
                 return effects
 
     def _allow_for_stalls(self) -> list[Effect]:
-        known, self._stalled_ns = self._stalled_ns, stalled_ns()
+        known = self._stalled_ns
+        self._stalled_ns = stalled_ns()
         if self._stalled_ns == known:
             return []
         self._is_stall_over = loop_deadline(AFTERMATH_NS / 1e9)
@@ -340,7 +343,8 @@ class LiveRun:
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
-                settled, detail = state.reason is None, state.reason or state.summary
+                settled = state.reason is None
+                detail = state.reason or state.summary
                 excuse = ""
                 if not settled:
                     excuse = self._excuse(*self._system.names) or self._system.overload()
@@ -370,7 +374,8 @@ class LiveRun:
     def _allow_for_dead(self) -> None:
         """Tell the driver not to wait for nodes that have died, if there are any."""
         if self._system.nodes.dead_for_good():
-            is_lost, now = self._system.is_lost(), self._clock.now()
+            is_lost = self._system.is_lost()
+            now = self._clock.now()
             timeout_s = LOST_MAX_S if is_lost else SURVIVORS_MAX_S
             self._driver.shorten_recovery(Nanos(round(timeout_s * SECOND)), now)
             if is_lost:

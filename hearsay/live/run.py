@@ -29,7 +29,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.shortcuts import watching
 from hearsay.checker.verdict import Anomaly, ForeignCall
-from hearsay.driver.driver import Phase
+from hearsay.driver.driver import Driver, Phase
 from hearsay.histories.cluster.event import (
     Completed,
     Down,
@@ -178,9 +178,7 @@ async def run_live(
         raise EnvironmentFailure(str(error)) from error
     finally:
         ports.close()
-        if schedule.is_paced or options.fault_time is not None:
-            with suppress(OSError):  # The journal reports a full disk.
-                replace_file(run.schedule, schedules.encode(as_used(schedule, driver)))
+        _store_actual_schedule(spec, run, driver)
     seal(run)
     if mistake := driver.mistake or (stopper and stopper.mistake):
         raise mistake
@@ -189,6 +187,13 @@ async def run_live(
     if problem is None:
         return None
     return Incomplete(problem, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+
+
+def _store_actual_schedule(spec: RunSpec, run: RunDirectory, driver: Driver) -> None:
+    """Replace the planned schedule if the driver has chosen the times of its faults."""
+    if spec.schedule.is_paced or spec.options.fault_time is not None:
+        with suppress(OSError):  # The journal reports a full disk.
+            replace_file(run.schedule, schedules.encode(as_used(spec.schedule, driver)))
 
 
 def _report_to(live: LiveRun, running: LiveSystem, schedule: Schedule) -> None:
@@ -237,7 +242,10 @@ def _system(
     clock: RunClock,
 ) -> LiveSystem:
     running = LiveSystem(
-        *(system, options.nodes, run.nodes, derive(options.seed, "system")),
+        system,
+        options.nodes,
+        run.nodes,
+        derive(options.seed, "system"),
         contact=clients_of(options).clients,
         workload=chosen.name,
         clock=clock,
@@ -314,7 +322,8 @@ class Observer:
 
     async def look(self) -> None:
         running = frozenset(filter(self._system.nodes.runs, self._system.names))
-        sizes, now = self._system.logs.sizes(), self._now()
+        sizes = self._system.logs.sizes()
+        now = self._now()
         self._write(
             *(Up(now, node) for node in sorted(running - self._running)),
             *(LogSize(now, n, size) for n, size in sizes.items() if size != self._sizes.get(n, 0)),

@@ -31,7 +31,8 @@ class RunLoop(HostLoop):
         self._beat()
 
     def time(self) -> float:
-        before, self._read_at = self._read_at, self._clock()
+        before = self._read_at
+        self._read_at = self._clock()
         if self._read_at - before >= STALL_MIN_NS:
             self._stalled_ns += self._read_at - before - BEAT_NS
         return (self._read_at - self._stalled_ns) / 1e9

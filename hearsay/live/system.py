@@ -185,7 +185,8 @@ class LiveSystem:
 
     async def _start_first(self) -> None:
         """Start all nodes, wait until they are ready, and learn how long that takes here."""
-        nodes, began = self.nodes, self._clock.now()
+        nodes = self.nodes
+        began = self._clock.now()
         await nodes.add([self._views.planned(name) for name in self.names])
         # The proxies lead to these ports even while a node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
@@ -338,7 +339,8 @@ class LiveSystem:
             try:
                 state = await self._settling()
             except UserCodeFailed as error:
-                state, is_untold = Settling(reason=str(error)), True
+                state = Settling(reason=str(error))
+                is_untold = True
             self.nodes.require_no_early_death()
             await self._report_alarms()
             dead = self.nodes.dead_for_good()
@@ -352,7 +354,7 @@ class LiveSystem:
             if state.reason is None:
                 if down := ", ".join(sorted(self.disks.absent)):
                     return Settling(summary=f"left down with damaged files: {down}")
-                how = ", after a restart of all nodes and a bootstrap" * self._was_rescued
+                how = ", after a restart of all nodes and a bootstrap" if self._was_rescued else ""
                 return replace(state, summary=state.summary + how, waits=())
             if is_over or over() or self.guarded.wrong is not None:
                 if is_untold:  # The user's code failed, so the system is not to blame.

@@ -172,7 +172,8 @@ def call_inside(
 
 def _encoded(job: MachineJob) -> bytes:
     """Return the job as the first process reads it."""
-    settings, around = structs.asdict(job.settings), job.inheritance
+    settings = structs.asdict(job.settings)
+    around = job.inheritance
     timing = settings.pop("seed") % 2**64
     del settings["memory_mb"]
     return msgspec.json.encode(
@@ -241,11 +242,14 @@ def _own_core() -> Iterator[set[int]]:
 
 def _messages(kernel: subprocess.Popen[bytes], news: IO[bytes]) -> Iterator[tuple[str, Any]]:
     """Yield what the machine tells, until it has ended or hangs."""
-    watchdog, unread, has_ended = _Watchdog(kernel.pid), b"", False
+    watchdog = _Watchdog(kernel.pid)
+    unread = b""
+    has_ended = False
     while not has_ended:
         with suppress(subprocess.TimeoutExpired):
             has_ended = kernel.wait(1 / _LOOKS_A_SECOND) is not None
-        unread, at = unread + news.read(), 0
+        unread = unread + news.read()
+        at = 0
         while len(unread) - at > LENGTH.size:
             end = at + LENGTH.size + LENGTH.unpack_from(unread, at)[0]
             if end > len(unread):
@@ -308,7 +312,8 @@ def _tidy_up(directory: Path) -> None:
 
 def _require_good_end(last: dict[str, Any], job: MachineJob, directory: Path) -> None:
     """Raise the job's error, if it had one; ``last`` has the last message of each kind."""
-    log, at = directory / LOG, f"at {last.get('time', 0) / 1e9:.1f} s of virtual time"
+    log = directory / LOG
+    at = f"at {last.get('time', 0) / 1e9:.1f} s of virtual time"
     if "spinning" in last:
         command, folder = last["spinning"]
         whose = f" of {folder.name}" if folder.is_relative_to(INSIDE) else ""

@@ -82,7 +82,8 @@ def _workload_for(system: System, wanted: object) -> object:
 
     The list does not restrict workloads that the user brings along: the system cannot know them.
     """
-    listed, wanted = workloads_of(system), wanted or system.defaults.workload
+    listed = workloads_of(system)
+    wanted = wanted or system.defaults.workload
     if wanted is None:
         return next(iter(listed.values()), OPTIONS["workload"].default)
     if not listed or not isinstance(wanted, str) or names_code(wanted):

@@ -64,7 +64,8 @@ def plan_faults(
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_AT_ONCE if ALL in options.faults else 1
-    until, fixed = Nanos(int(options.time_s * 1e9)), fixed_pace(options)
+    until = Nanos(int(options.time_s * 1e9))
+    fixed = fixed_pace(options)
     try:
         return plan(
             derive(options.seed, "nemesis"),
@@ -132,7 +133,8 @@ def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
             f"a fault of {most_s:g} s does not fit into a run of {options.time_s:g} s;"
             f" give --time {math.ceil(most_s + FAULT_MARGIN_S)} or more",
         )
-    usual, least_ns = Pace(), round(least_s * 1e9)
+    usual = Pace()
+    least_ns = round(least_s * 1e9)
     # In a short run, the calm times around the fault give way.
     share = min(1, max(0, options.time_s - least_s - 0.001) / FAULT_MARGIN_S)
     return Pace(
@@ -149,15 +151,17 @@ def left_out(options: RunOptions, catalogue: Catalogue) -> list[str]:
     """Return lines that say which faults the kinds in ``--faults`` leave out, and why."""
     if options.schedule is not None:
         return []
-    nodes, lines = node_names(options), []
+    nodes = node_names(options)
+    lines = []
     for kind in filter(catalogue.kinds.__contains__, options.faults):
         if catalogue.is_void(kind, nodes):
             lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
         with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
             lines += [f"--faults {kind} leaves out {it}" for it in catalogue.missing(kind, nodes)]
-    for why, kinds in catalogue.left_out(nodes).items() if ALL in options.faults else ():
-        if unnamed := [kind for kind in kinds if kind not in options.faults]:
-            lines.append(f"--faults all leaves out {', '.join(unnamed)}: {why}")
+    if ALL in options.faults:
+        for why, kinds in catalogue.left_out(nodes).items():
+            if unnamed := [kind for kind in kinds if kind not in options.faults]:
+                lines.append(f"--faults all leaves out {', '.join(unnamed)}: {why}")
     return lines
 
 

@@ -141,9 +141,15 @@ def _arrow(
     begin = rows[0] + _LINE_PX // 2 + 5 * (one.left == one.entered)
     end = rows[1] + _LINE_PX // 2 - 5 * (other.left == other.entered)
     if following:  # Neighbouring arrows take turns on two lanes, since they may overlap.
-        x, outward, lane, anchor = _LEFT_PX + width, 1, _LANE_PX + at % 2 * _LANES_APART_PX, "end"
+        x = _LEFT_PX + width
+        outward = 1
+        lane = _LANE_PX + at % 2 * _LANES_APART_PX
+        anchor = "end"
     else:
-        x, outward, lane, anchor = _LEFT_PX, -1, _LANE_PX, "start"
+        x = _LEFT_PX
+        outward = -1
+        lane = _LANE_PX
+        anchor = "start"
     label_x = x + lane - 6 if following else 1
     label_y = tops[at + 1] - (_LABEL_PX + _GAP_PX) // 2 + (4 if following else 0)
     touched = "".join(
@@ -162,7 +168,8 @@ def _arrow(
 
 def _cut(line: str) -> str:
     """Cut the middle out of a long line; its end says which value a read missed."""
-    line, half = visible(line), _LINE_MAX // 2
+    line = visible(line)
+    half = _LINE_MAX // 2
     return line if len(line) <= _LINE_MAX else f"{line[: half - 1]}…{line[-half:]}"
 
 

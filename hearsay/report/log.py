@@ -251,7 +251,8 @@ class NodeLogs:
         end = 0
         for seen in (each for each in self._sizes if each.node == node):
             if seen.size < end:  # Somebody has begun the file anew.
-                pieces, end = [], 0
+                pieces = []
+                end = 0
             pieces.append(_Piece(seen.time, end, seen.size))
             end = seen.size
         return [*pieces, _Piece(FOREVER, end, FOREVER)]

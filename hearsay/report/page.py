@@ -224,10 +224,8 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
     moments = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
     moments.sort(key=lambda each: NEVER if each[0] is None else each[0].at)
     seen = set[str]()
-    firsts, others = (
-        list[tuple[AnomalySpan | None, Anomaly]](),
-        list[tuple[AnomalySpan | None, Anomaly]](),
-    )
+    firsts = list[tuple[AnomalySpan | None, Anomaly]]()
+    others = list[tuple[AnomalySpan | None, Anomaly]]()
     for each in moments:
         (others if each[1].kind in seen else firsts).append(each)
         seen.add(each[1].kind)
@@ -247,7 +245,8 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
 
 
 def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
-    history, elements = report.history, elements_at_issue(anomaly, report.history)
+    history = report.history
+    elements = elements_at_issue(anomaly, report.history)
     return draw(
         history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
     )

@@ -118,24 +118,26 @@ def _operations(
     anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
 ) -> Iterator[LogLine]:
     """Yield a line for each operation, at the time of its answer if it has one."""
-    proof, elements = frozenset(anomaly.evidence), elements_at_issue(anomaly, history)
-    for op in history.ops if keys else ():
-        at = op.invoked if op.completed == FOREVER else op.completed
-        is_near = op.invoked <= span.ended and at >= span.began
-        if op.index in proof or (is_near and _may_touch(op, keys)):
-            answer = describe_answer(op.call, op.outcome, abridger(op, elements))
-            said = f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
-            called = f"called at {seconds(op.invoked)}"
-            if op.completed == FOREVER:
-                called = "called now; it may take effect at any later time"
-            yield LogLine(
-                at=at,
-                source="operations",
-                who=f"p{op.process}",
-                text=f"op {op.index}{op.node and f' at {op.node}'}: {said} ({called})",
-                op=op.index,
-                is_proof=op.index in proof,
-            )
+    proof = frozenset(anomaly.evidence)
+    elements = elements_at_issue(anomaly, history)
+    if keys:
+        for op in history.ops:
+            at = op.invoked if op.completed == FOREVER else op.completed
+            is_near = op.invoked <= span.ended and at >= span.began
+            if op.index in proof or (is_near and _may_touch(op, keys)):
+                answer = describe_answer(op.call, op.outcome, abridger(op, elements))
+                said = f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
+                called = f"called at {seconds(op.invoked)}"
+                if op.completed == FOREVER:
+                    called = "called now; it may take effect at any later time"
+                yield LogLine(
+                    at=at,
+                    source="operations",
+                    who=f"p{op.process}",
+                    text=f"op {op.index}{op.node and f' at {op.node}'}: {said} ({called})",
+                    op=op.index,
+                    is_proof=op.index in proof,
+                )
 
 
 def _may_touch(op: Op, keys: Sequence[str]) -> bool:
@@ -161,11 +163,12 @@ def _messages(
     run: RunDirectory, anomaly: Anomaly, history: History, begin: int, end: int
 ) -> Iterator[LogLine]:
     lost = lost_addition(history, anomaly)
-    for message in read_messages(run.messages) if run.messages.exists() else ():
-        is_of_client = is_client(message.source) or is_client(message.target)
-        if is_of_client or not begin <= message.departed <= end:
-            continue
-        if lost and message.names(lost.element):
-            yield replace(of_message(message), is_proof=message.target == lost.read.node)
-        elif not lost and message.arrived is None:
-            yield of_message(message)
+    if run.messages.exists():
+        for message in read_messages(run.messages):
+            is_of_client = is_client(message.source) or is_client(message.target)
+            if is_of_client or not begin <= message.departed <= end:
+                continue
+            if lost and message.names(lost.element):
+                yield replace(of_message(message), is_proof=message.target == lost.read.node)
+            elif not lost and message.arrived is None:
+                yield of_message(message)

@@ -257,7 +257,8 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
     if len(details) <= shown_max + 1:
         yield from details
         return
-    half, fatal = shown_max // 2, fatal_line(details, may_be_any=False)
+    half = shown_max // 2
+    fatal = fatal_line(details, may_be_any=False)
     places = range(len(details))
     kept = {*places[:half], *places[-half:]}
     kept.update([place for place in places if fatal and fatal in details[place]][-1:])
@@ -331,7 +332,8 @@ def log_rows(logs: TwoLogs) -> Iterator[LogRow]:
         if before is not None and index > before + 1:
             yield LogRow(index="...")
         before = index
-        one, other = left.get(index), right.get(index)
+        one = left.get(index)
+        other = right.get(index)
         is_marked = index == logs.differs_at
         yield LogRow(
             index=str(index),
@@ -345,7 +347,7 @@ def log_rows(logs: TwoLogs) -> Iterator[LogRow]:
 def log_lines(logs: TwoLogs) -> list[str]:
     """Return both logs as the lines of a table, with a head."""
     table = [("index", logs.left.label, logs.right.label, "")] + [
-        (row.index, str(row.left), str(row.right), f"{'<- ' * row.is_marked}{row.remark}")
+        (row.index, str(row.left), str(row.right), f"{'<- ' if row.is_marked else ''}{row.remark}")
         for row in log_rows(logs)
     ]
     widths = [max(len(row[column]) for row in table) for column in range(3)]
@@ -364,7 +366,7 @@ def _cell(entry: ShownEntry | None, beside: ShownEntry | None, *, is_marked: boo
         shared = len(commonprefix((digest, beside.digest)))  # noqa: RUF071  These are no paths.
         start = shared - _DIGEST_MAX // 2 if shared >= _DIGEST_MAX else 0
     end = start + _DIGEST_MAX
-    return LogCell(f"term {entry.term}", f"{'…' * bool(start)}{digest[start:end]}")
+    return LogCell(f"term {entry.term}", f"{'…' if start else ''}{digest[start:end]}")
 
 
 def _compare(one: ShownEntry | None, other: ShownEntry | None) -> str:

@@ -138,7 +138,8 @@ def wrap(line: str, width: int, hang: int | None = None) -> list[str]:
     label = _LABEL.match(line[: width // 2])
     if hang is None:
         hang = label.end() if label else min(len(line) - len(line.lstrip()) + 2, width // 2)
-    rows, done = [""], 0
+    rows = [""]
+    done = 0
     for start, end, needs, ending in _pieces(line, width - hang):
         gap, piece = line[done:start], line[start:end]
         is_bare = not done or (label is not None and start == label.end())

@@ -103,7 +103,8 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
     # A bug in drawing must never spoil a run (see ``render``); the rest of the page is still made.
     except Exception as error:  # noqa: BLE001
         remark = f"Messages could not be collected: {type(error).__name__}: {visible(str(error))}"
-        messages, routes = Messages(arrows=(), remark=remark), {}
+        messages = Messages(arrows=(), remark=remark)
+        routes = {}
     else:
         unsaved = _save(store, run, analysis)
     no_report = ""
@@ -266,7 +267,9 @@ def life_of(
     deaths = [event for event in events if isinstance(event, NodeDied)]
     statuses = [poll for poll in polls if isinstance(poll, StatusPoll)]
     named = [each for each in observations if isinstance(each, Leading)]
-    boots, ends, leaderships = list[Boot](), list[End](), list(traced.leaderships)
+    boots = list[Boot]()
+    ends = list[End]()
+    leaderships = list(traced.leaderships)
     roles, terms, commits = dict(traced.roles), dict(traced.terms), dict(traced.commit_points)
     for node in dict.fromkeys([*nodes, *traced.terms]):
         booted = [boot for boot in traced.boots if boot.node == node]

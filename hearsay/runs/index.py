@@ -239,7 +239,9 @@ class RunIndex:
         Return the number of runs added, updated or removed, and a flag. The flag is false if a
         subdirectory or file in ``folder`` could not be indexed because it has no ``run.json`` yet.
         """
-        known, complete, changed = self._rows_of(folder), True, 0
+        known = self._rows_of(folder)
+        complete = True
+        changed = 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
             name = f"{folder}/{entry.name}"
@@ -285,14 +287,17 @@ def _opened(root: Path) -> sqlite3.Connection:
     """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
-    for attempt in (1, 2) if may_write and not path.is_symlink() else ():
-        try:
-            return _laid_out(sqlite3.connect(path, timeout=_BUSY_SECONDS, check_same_thread=False))
-        except sqlite3.OperationalError:
-            break
-        except sqlite3.DatabaseError:
-            if attempt == 1:
-                path.unlink(missing_ok=True)
+    if may_write and not path.is_symlink():
+        for attempt in (1, 2):
+            try:
+                return _laid_out(
+                    sqlite3.connect(path, timeout=_BUSY_SECONDS, check_same_thread=False)
+                )
+            except sqlite3.OperationalError:
+                break
+            except sqlite3.DatabaseError:
+                if attempt == 1:
+                    path.unlink(missing_ok=True)
     return _laid_out(sqlite3.connect(":memory:", check_same_thread=False))
 
 
@@ -431,7 +436,8 @@ def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
         yield "system = '' and verdict != ?", (UNREADABLE,)
     elif which.system is not None:
         # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
-        name, has = f"/{which.system.lstrip('./')}", "instr('/' || system || ':', ?)"
+        name = f"/{which.system.lstrip('./')}"
+        has = "instr('/' || system || ':', ?)"
         yield f"({has} or {has})", (f"{name}:", f"{name}.py:")
     if which.workload is not None:
         aliases = [name for name, peer in PEERS.items() if peer.workload == which.workload]
@@ -488,7 +494,8 @@ def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list
     Raises:
         EnvironmentFailure: A run cannot be deleted.
     """
-    store, deleted = RunStore(root), []
+    store = RunStore(root)
+    deleted = []
     with closing(RunIndex(root)) as index:
         index.refresh()
         unreadable = index.search(RunFilter(verdict=UNREADABLE))

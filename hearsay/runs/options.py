@@ -393,7 +393,8 @@ def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     if place is not None and not place.endswith("]"):  # A system finds its own by their names.
         given = {**given, "workload": place}
     if (alias := given.get("workload_alias") or "") in PEERS:
-        preset, all_set = PEERS[alias].settings, given.get("workload_options", {})
+        preset = PEERS[alias].settings
+        all_set = given.get("workload_options", {})
         others = {name: value for name, value in all_set.items() if preset.get(name) != value}
         given = {**given, "workload": alias, "workload_options": others}
     for option in OPTIONS.values():

@@ -66,7 +66,8 @@ def in_project(
     """
     if run.is_trusted:
         return run
-    record, move = run.read_record(), move_of(run, repeats=repeats)
+    record = run.read_record()
+    move = move_of(run, repeats=repeats)
     code = _code_of(record)
     if not repeats:
         code.pop("system", None)
@@ -81,8 +82,10 @@ def in_project(
 
 def move_of(run: RunDirectory, *, repeats: bool) -> Relocation:
     """Return where the checkout that made ``run`` is here: in the first folder with its files."""
-    record, here = RunDirectory(run.path).read_record(), Path.cwd()
-    folder, beside_store = Path(record.folder or here), _store_of(run).parent
+    record = RunDirectory(run.path).read_record()
+    here = Path.cwd()
+    folder = Path(record.folder or here)
+    beside_store = _store_of(run).parent
     moves = [Relocation(folder, here)]
     if record.repository and (top := repository()):
         moves.insert(0, Relocation(Path(record.repository), top))

@@ -135,7 +135,8 @@ class WorkerEnded(EnvironmentFailure):
 
     def __init__(self, how: str, item: str) -> None:
         super().__init__(how, item)  # So that it can be pickled.
-        self.how, self._item = how, item
+        self.how = how
+        self._item = item
 
     def __str__(self) -> str:
         return f"{self.how}, while doing {self._item}"

@@ -204,7 +204,9 @@ def _with_step(candidate: Candidate, index: int, step: Timed) -> Candidate:
 
 def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
     """Shorten every stretch without a fault to ``idle_ns``; overlaps stay as they are."""
-    steps, busy_ns, saved_ns = [], 0, 0
+    steps = []
+    busy_ns = 0
+    saved_ns = 0
     for step in candidate.steps:
         saved_ns += max(0, step.at_ns - busy_ns - idle_ns)
         busy_ns = max(busy_ns, step.end_ns)
@@ -243,7 +245,8 @@ def _loses_no_minority(candidate: Candidate) -> bool:
 
 def _at_leader(step: Timed) -> Timed:
     """Aim a fault at the leader if chance or a name chose its node: another may lead next time."""
-    fault, target = step.fault, getattr(step.fault, "target", None)
+    fault = step.fault
+    target = getattr(step.fault, "target", None)
     if isinstance(fault, Halves) and fault.leader_side is not LeaderSide.MAJORITY:
         return structs.replace(step, fault=Isolate(Leader(), how=fault.how))
     if isinstance(target, AnyNode | Minority) or (

@@ -169,7 +169,8 @@ class LiveSearch:
 
     def record(self, trial: LiveTrial, symptom: Symptom | None) -> None:
         """Note the verdict of a trial: what its failure showed, or ``None`` if it passed."""
-        tried, origin = self._tried[trial.candidate], self._under_way.pop(trial.number)
+        tried = self._tried[trial.candidate]
+        origin = self._under_way.pop(trial.number)
         for tally in self._tallies(tried, measures=trial.measures):
             tally.failures += symptom is not None
             tally.passes += symptom is None
@@ -229,11 +230,13 @@ class LiveSearch:
                 # A needless fault stays for good if dropping just that one is given up by bad luck.
                 # And perhaps only one of the move's forms can fail, so each gets its own tries.
                 is_last_chance = len(forms[0].steps) == len(base.faults) - 1
-                limit, doubt = tries * (1 + is_last_chance * len(forms)), _spent_on_more(base, move)
+                limit = tries * (1 + is_last_chance * len(forms))
+                doubt = _spent_on_more(base, move)
             elif forms[0].severity < base.candidate.severity:
                 limit, doubt = 2 * tries, 0  # As for the last chance to drop a fault.
             else:  # Such a move is of use only if it fails often.
-                limit, doubt = tries // 2, 0 if move.name == KEEP else 2
+                limit = tries // 2
+                doubt = 0 if move.name == KEEP else 2
             if spent < max(limit, len(forms)) and (base.all.failures or move.name == KEEP):
                 costs[move] = (1 + spent + doubt / 2) * (rank + 8)
         return min(costs, key=costs.__getitem__, default=None)

@@ -71,7 +71,8 @@ class _Site:
         self._root = root
 
     def runs(self, request: Request) -> Response:
-        which, number = _filter(request.query_params), _number(request.query_params, "page")
+        which = _filter(request.query_params)
+        number = _number(request.query_params, "page")
         with closing(RunIndex(self._root)) as index:
             index.refresh()
             total = index.count(which)
@@ -101,7 +102,8 @@ class _Site:
         return self._page("run.html", "runs", run=page_of(run))
 
     def lines(self, request: Request) -> Response:
-        run, name = self._found(request), request.path_params["file"]
+        run = self._found(request)
+        name = request.path_params["file"]
         path = file_of(self._root, f"{run.path.parent.name}/{run.path.name}/{name}")
         if path is None:
             raise HTTPException(

@@ -177,7 +177,8 @@ class ProgressReader:
 
 async def events_of(run: RunDirectory) -> AsyncIterator[str]:
     """Yield a server-sent event whenever the run's progress changes, until the run is over."""
-    follower, before = ProgressReader(run), None
+    follower = ProgressReader(run)
+    before = None
     while True:
         now = follower.look()
         if now != before:

@@ -86,7 +86,8 @@ _SILENCES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
 
 def connected(faults: Iterable[FaultBegan], nodes: Iterable[str], keep: str = "") -> frozenset[str]:
     """Return many of ``nodes`` that run and all hear each other; if it can be, with ``keep``."""
-    rest, cuts = set(nodes), set[frozenset[str]]()
+    rest = set(nodes)
+    cuts = set[frozenset[str]]()
     for fault in faults:
         effects = effects_of(fault.kind)
         rest.difference_update(fault.nodes if effects & _SILENCES else ())

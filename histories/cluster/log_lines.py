@@ -47,8 +47,13 @@ _LIBRARY_FRAME: Final = re.compile(
 # The names that loggers give to the fields of a JSON line; a dot leads into an object.
 _MESSAGE_FIELDS: Final = ("message", "msg", "@message", "fields.message", "event")
 _ERROR_FIELDS: Final = (
-    *("error", "err", "error.message", "err.message", "fields.error"),
-    *("attr.error", "attr.error.errmsg"),  # MongoDB
+    "error",
+    "err",
+    "error.message",
+    "err.message",
+    "fields.error",
+    "attr.error",
+    "attr.error.errmsg",  # MongoDB
 )
 _LEVEL_FIELDS: Final = ("level", "levelname", "@level", "log.level", "severity", "s")
 _STACK_FIELDS: Final = ("traceback", "exception", "exc_info", "stack_trace", "stack", "err.stack")

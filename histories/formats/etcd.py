@@ -145,10 +145,8 @@ class _Operation(_Part, frozen=True):
         if asked.type == "range" and asked.range and output.range:
             return [(_Action("range-operation", asked.range), output.range)]
         if asked.type == "txn" and asked.txn and output.txn:
-            actions, results = (
-                asked.txn.branch(failure=output.txn.failure),
-                output.txn.results or (),
-            )
+            actions = asked.txn.branch(failure=output.txn.failure)
+            results = output.txn.results or ()
             if len(actions) == len(results):
                 return list(zip(actions, results, strict=True))
         raise ValueError("has neither an error nor one result for each part of the request")
@@ -226,13 +224,16 @@ class _Store:
                 if put := _put(action):
                     keys.add(put.key)
                     self._leased.setdefault(put.lease, {})[put.key] = None
-            for action, result in operation.actions if _is_answered(operation) else ():
-                if put := _put(action):
-                    self._value_at[put.key, operation.output.revision] = str(put.value)
-                for pair in result.pairs or ():
-                    keys.add(pair.key)
-                    if not (action.range and action.range.keys_only):
-                        self._value_at.setdefault((pair.key, pair.mod_revision), str(pair.value))
+            if _is_answered(operation):
+                for action, result in operation.actions:
+                    if put := _put(action):
+                        self._value_at[put.key, operation.output.revision] = str(put.value)
+                    for pair in result.pairs or ():
+                        keys.add(pair.key)
+                        if not (action.range and action.range.keys_only):
+                            self._value_at.setdefault(
+                                (pair.key, pair.mod_revision), str(pair.value)
+                            )
         self._keys = sorted(keys)
 
     def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:

@@ -100,7 +100,8 @@ def _parse(
     sources: Sequence[TextFile], format_: str, renamed: Mapping[str, str], progress: Progress
 ) -> _Parsed:
     """Parse the files of a history.  A malformed record raises ``Strange``."""
-    source, parsed = sources[0], _Parsed()
+    source = sources[0]
+    parsed = _Parsed()
     match format_:
         case "porcupine-json":
             maps = Documents(source).maps(progress)

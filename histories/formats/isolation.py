@@ -44,7 +44,9 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
         step = _STEP.fullmatch(line)
         if step is None:
             raise Strange("must have the form r(key,value,session,transaction) or w(...)", number)
-        f, key, value = step[1], int(step[2]), int(step[3])
+        f = step[1]
+        key = int(step[2])
+        value = int(step[3])
         # Nothing tells which aborted steps belong together, so each becomes its own transaction.
         name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
         begun = Transaction(number, int(step[4]), step[5] != _ABORTED, [])

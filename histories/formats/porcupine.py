@@ -121,7 +121,9 @@ def operations_of(
                 "needs a field Op that names the call, such as get, put or cas", number, "Input"
             )
         f = _function(op, renamed)
-        key, given, error = asked.take("key", "k"), _argument(f, asked), _error_in(output)
+        key = asked.take("key", "k")
+        given = _argument(f, asked)
+        error = _error_in(output)
         says_nothing = not error and not output.has(*_VALUES, *_PRESENCE)
         answer = _answer(f, output)
         if says_nothing and (f in READS or f in _TAKES) and any(output.rest("Output")):
@@ -162,7 +164,8 @@ def entries_of_events(
     calling: dict[str, int] = {}
     for number, value in maps:
         fields = _fields(value)
-        kind, name = _KINDS.get(in_words(fields.pop("kind", None)).lower()), fields.pop("id", None)
+        kind = _KINDS.get(in_words(fields.pop("kind", None)).lower())
+        name = fields.pop("id", None)
         if kind is None or name is None:
             raise Strange("an event needs an Id, and a Kind that is false or true", number)
         if (str(name) in calling) != (kind == "return"):
@@ -275,7 +278,8 @@ def _with_key(operation: Operation) -> Operation:
 
 def _ending(operation: Operation) -> tuple[str, Data, str]:
     """Return the type of an operation's completion, its value and its error."""
-    f, error = operation.f, operation.error.lower()
+    f = operation.f
+    error = operation.error.lower()
     if operation.returned is None:
         return "info", None, operation.error or NEVER_RETURNED
     if not error:
@@ -425,7 +429,8 @@ def _answer(f: str, output: _Struct) -> Data:
 
 
 def _error_in(output: _Struct) -> str:
-    is_unknown, error = output.flag("unknown"), _error(output.take("err", "error"))
+    is_unknown = output.flag("unknown")
+    error = _error(output.take("err", "error"))
     return "unknown" if is_unknown else error
 
 
@@ -441,7 +446,9 @@ def _described(
     parts = _DESCRIBED.fullmatch(text.strip())
     if parts is None:
         raise Strange(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
-    f, given, output = _function(parts["f"], renamed), _listed(parts["given"]), parts["told"] or ""
+    f = _function(parts["f"], renamed)
+    given = _listed(parts["given"])
+    output = parts["told"] or ""
     answers = _listed(output[1:-1] if output.startswith("(") else output)
     is_bare = not output.startswith(("'", '"'))
     is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
@@ -456,7 +463,8 @@ def _described(
             return f, key, None, [value, _integer(version)], _error(error)
         is_error = is_bare and (output in _UNKNOWN or _NEGATIVE.search(output.lower()))
         return f, key, None, answers[0] if answers else None, output if is_error else ""
-    answer, error = answers[0] if answers else None, ""
+    answer = answers[0] if answers else None
+    error = ""
     if answer in ("true", "false") or (f == "cas" and output == "fail"):
         answer = answer == "true"
     elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):

@@ -28,10 +28,19 @@ from hearsay.histories.notation import parse_history
 from hearsay.histories.pairing import history_of
 
 FORMATS: Final = (
-    *("journal", "notation"),
-    *("jepsen-edn", "jepsen-json", "jepsen-text", "jepsen-log"),
-    *("porcupine-log", "porcupine-json", "porcupine-events", "porcupine-page"),
-    *("etcd-report", "dbcop-json", "isolation-text"),
+    "journal",
+    "notation",
+    "jepsen-edn",
+    "jepsen-json",
+    "jepsen-text",
+    "jepsen-log",
+    "porcupine-log",
+    "porcupine-json",
+    "porcupine-events",
+    "porcupine-page",
+    "etcd-report",
+    "dbcop-json",
+    "isolation-text",
 )
 
 _WITH_ANY_UNIT: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")

@@ -140,7 +140,9 @@ class TextFile:
                 while True:
                     block = stream.read(PIECE)
                     piece = self._decoded(decoder, block, place)
-                    unpacked, before, taken = unpacked + len(block), taken, packed.tell()
+                    unpacked = unpacked + len(block)
+                    before = taken
+                    taken = packed.tell()
                     progress(taken - before)
                     if unpacked > max(_UNPACKED_FREE, _UNPACKED_TIMES * taken):
                         raise self.error_at(
@@ -238,7 +240,10 @@ class Documents:
             MalformedHistory: The text is neither EDN nor JSON.  The error has line and column.
             UnreadableHistory: The file cannot be opened or read.
         """
-        text, place, enough, closing = "", BEGINNING, 0, ""
+        text = ""
+        place = BEGINNING
+        enough = 0
+        closing = ""
         for piece in chain(self.source.pieces(progress), (None,)):
             text += piece or ""
             if piece is not None and len(text) < enough:
@@ -249,7 +254,9 @@ class Documents:
                 raise self.source.error_at(fault.problem, place.after(text, fault.at)) from fault
             if end:
                 yield chunk
-                place, text, enough = place.after(text, end), text[end:], 0
+                place = place.after(text, end)
+                text = text[end:]
+                enough = 0
             elif len(text) > VALUE_MAX:
                 begin = len(text) - len(text.lstrip(_BLANK))
                 raise self.source.error_at(

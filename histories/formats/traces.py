@@ -105,7 +105,8 @@ def _after_tear(line: bytes) -> bytes | None:
     """Return what the next life wrote behind a torn event in ``line``; ``None`` if none is torn."""
     openings = [found.start() for found in _OPENING.finditer(line, 1)]
     for start in reversed(openings[-_OPENINGS_MAX:]):
-        head, rest = line[:start].rstrip(_PADDING), line[start:]
+        head = line[:start].rstrip(_PADDING)
+        rest = line[start:]
         # The kill may have come between an event and its newline.
         if _is_event(rest) and (_is_begun(head) or _is_event(head)):
             return rest

@@ -223,7 +223,8 @@ class Deadlines:
         """Set a timerfd in the caller's place, to the true time of its deadline."""
         descriptor, flags, new, old, *_ = call.arguments
         timer = call.describe(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
-        clock, deadline = int(timer.partition("\n")[0]), _time_at(call, new + TIMESPEC.size)
+        clock = int(timer.partition("\n")[0])
+        deadline = _time_at(call, new + TIMESPEC.size)
         if not deadline or self._is_right(clock) or (now := self._clocks.read(clock)) is None:
             return None
         true = max(1, now.true + (deadline - now.shown) * PPM // (PPM + now.ppm))

@@ -186,7 +186,9 @@ class LeasedTime:
     traps: Final = (
         Trap("arch_prctl"),
         # A program need not use the vDSO for every reading.  The stub's own calls are spared.
-        *(Trap("clock_gettime").unless(2, ASK), Trap("gettimeofday").when(0), Trap("time")),
+        Trap("clock_gettime").unless(2, ASK),
+        Trap("gettimeofday").when(0),
+        Trap("time"),
     )
 
     def __init__(self, deviation: Deviation) -> None:

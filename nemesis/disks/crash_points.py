@@ -115,7 +115,8 @@ class CrashPoints:
     async def report(self) -> Evidence:
         """Disarm, and say once where the node has crashed, or how far it was from that."""
         await self.disarm()
-        did, self._did = self._did, Evidence()
+        did = self._did
+        self._did = Evidence()
         return did
 
     def handle(self, call: SystemCall) -> Decision:
@@ -152,7 +153,8 @@ class CrashPoints:
             return
         call, what = reached
         if point.moment in _AFTER:
-            when, over = "after", loop_deadline(RETURN_MAX_S)
+            when = "after"
+            over = loop_deadline(RETURN_MAX_S)
             while not tree.is_stopped(call.thread) and not over():
                 await pause(tree.LOOK_AGAIN_S)
         else:

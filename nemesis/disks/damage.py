@@ -89,7 +89,8 @@ class NamedFiles:
         if not (written := self._written(glob)):
             return self._nothing(glob)
         path = rng.choice(list(written))
-        span, file = written[path], self._describe(path)
+        span = written[path]
+        file = self._describe(path)
         offset = rng.choice(span[-SPARED:])
         self.originals.expect_loss()
         os.truncate(path, offset)
@@ -114,7 +115,7 @@ class NamedFiles:
                 shutil.copyfile(copies[path], path)
         if not said:
             return self._nothing(glob)
-        more = f"; and of {len(said) - NAMED_MAX:,} more files" * (len(said) > NAMED_MAX)
+        more = f"; and of {len(said) - NAMED_MAX:,} more files" if len(said) > NAMED_MAX else ""
         return Evidence(f"put back an older copy of {'; of '.join(said[:NAMED_MAX])}{more}", True)
 
     def wipe(self) -> Evidence:
@@ -149,7 +150,8 @@ class NamedFiles:
         written: dict[Path, range] = {}
         idle: dict[Path, range] = {}
         for path in self.find(glob):
-            start, end = self._before.get(path, 0), content_size(path)
+            start = self._before.get(path, 0)
+            end = content_size(path)
             if end:
                 with suppress(FileNotFoundError):
                     is_idle = start == end and path.stat().st_mtime_ns == self._modified.get(path)

@@ -134,8 +134,9 @@ class Disks(Attachment):
 
     async def begin(self) -> None:
         """Note what the files hold before the first call."""
-        for supply in self._supplies.values() if self._settings.durable_at_start else ():
-            await asyncio.to_thread(supply.write_back)
+        if self._settings.durable_at_start:
+            for supply in self._supplies.values():
+                await asyncio.to_thread(supply.write_back)
         for files in self._files.values():
             files.begin()
 
@@ -232,8 +233,9 @@ class Disks(Attachment):
         return together((did, Evidence(f"{node} had exited"))) if has_exited else did
 
     async def repair_disk(self, node: NodeId) -> None:
-        for condition in self._disks[node].conditions if node in self._disks else ():
-            self._disks[node].lift(condition)
+        if node in self._disks:
+            for condition in self._disks[node].conditions:
+                self._disks[node].lift(condition)
 
     def acknowledged(self, node: NodeId, sent_ns: int) -> None:
         """Note that ``node`` has acknowledged a change that was sent at this ``monotonic_ns``."""

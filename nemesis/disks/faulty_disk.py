@@ -105,9 +105,12 @@ class FaultyDisk:
 
     def hear(self, line: LoggedLine) -> None:
         """Note a line of a log: the node may tell of an error long after it has happened."""
-        for error in tuple(self._errors) if line.node == self._directory.name else ():
-            if re.search(rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text):
-                self.failed_at = monotonic_ns()
+        if line.node == self._directory.name:
+            for error in tuple(self._errors):
+                if re.search(
+                    rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text
+                ):
+                    self.failed_at = monotonic_ns()
 
     def forget_errors(self) -> None:
         """Note that the process that got the errors so far has ended."""

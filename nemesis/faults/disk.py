@@ -23,8 +23,8 @@ class LosePower(EndingFault, frozen=True, tag="power"):
     needs = (Capability.POWER, Capability.KILL)
 
     def describe(self) -> str:
-        part = f" ({self.torn})" * isinstance(self.torn, str)
-        tearing = f", tearing its last write{part}" * bool(self.torn)
+        part = f" ({self.torn})" if isinstance(self.torn, str) else ""
+        tearing = f", tearing its last write{part}" if self.torn else ""
         return f"cut the power of {describe_target(self.target)}{tearing}"
 
     async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:

@@ -329,7 +329,8 @@ class SlowLinks(Impair, frozen=True, tag="slow"):
     distribution: Distribution = Distribution.UNIFORM
 
     def describe(self) -> str:
-        whom, span = describe_target(self.target), describe_condition(self.condition)
+        whom = describe_target(self.target)
+        span = describe_condition(self.condition)
         return f"make the links of {whom} {span}"
 
 
@@ -456,7 +457,8 @@ class LossyLinks(Impair, frozen=True, tag="lossy"):
     straggling: float = 0.0
 
     def describe(self) -> str:
-        whom, chances = describe_target(self.target), describe_condition(self.condition)
+        whom = describe_target(self.target)
+        chances = describe_condition(self.condition)
         return f"unreliable links around {whom}: {chances}"
 
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:

@@ -71,7 +71,7 @@ class Pause(NodeFault, frozen=True, tag="pause"):
         effect = together(Evidence(effect=parts.links.was_silent(node)) for node in nodes).effect
         for node in nodes:
             await parts.nodes.resume(node)
-        spoke = ", but they kept sending while paused" * (effect is False)
+        spoke = ", but they kept sending while paused" if effect is False else ""
         return Evidence(f"resumed {', '.join(nodes)}{spoke}", effect)
 
 

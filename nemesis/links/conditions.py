@@ -237,7 +237,7 @@ def describe_condition(condition: Condition) -> str:
         case SlowClose(latency_ns=latency_ns):
             return f"disconnects are noticed {latency_ns / 1e6:g} ms late"
         case Crowded(connections_max=most):
-            return f"at most {most} connection{'s' * (most != 1)}"
+            return f"at most {most} connection{'s' if most != 1 else ''}"
         case Splitting(latency_ns=latency_ns):
             return f"messages arrive in pieces, {latency_ns / 1e6:g} ms apart"
         case Severing(probability=probability):
@@ -360,7 +360,8 @@ def fate_of_reply(conditions: Sequence[CallCondition], draw: Draw) -> Fate:
 
 def _combined(first: Fate, second: Fate) -> Fate:
     """Add up two effects on a call that neither loses."""
-    copies, late_ns = max(first.copies, second.copies), first.late_ns + second.late_ns
+    copies = max(first.copies, second.copies)
+    late_ns = first.late_ns + second.late_ns
     kinds = first.kinds + second.kinds
     if RpcFaultKind.REORDER in kinds and (late_ns or copies > 1):
         # The next call would release it before its delay is over, so it waits the longest time.
@@ -491,8 +492,11 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
             return "bytes_dropped", "connections_unheard", "packets_dropped", "dropped"
         case Refusing() | Crowded():
             return (
-                *("connections_refused", "connections_broken", "datagrams_refused"),
-                *("refused", "broken"),
+                "connections_refused",
+                "connections_broken",
+                "datagrams_refused",
+                "refused",
+                "broken",
             )
         case Slow():
             return "bytes_delayed", "packets_delayed", "slowed"
@@ -508,9 +512,17 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
             return ("messages_severed",)
         case Lossy():
             return (
-                *("requests_dropped", "requests_repeated", "requests_delayed"),
-                *("packets_dropped", "packets_repeated", "packets_delayed"),
-                *("replies_dropped", "replies_delayed", "dropped", "repeated", "straggled"),
+                "requests_dropped",
+                "requests_repeated",
+                "requests_delayed",
+                "packets_dropped",
+                "packets_repeated",
+                "packets_delayed",
+                "replies_dropped",
+                "replies_delayed",
+                "dropped",
+                "repeated",
+                "straggled",
             )
         case RpcFault(how=RpcFaultKind.DROP_REPLY):
             return "replies_dropped", "unanswered"

@@ -150,7 +150,8 @@ class LinkLayer(ABC):
         """Lift all conditions; return a summary of what happened since the last ``heal``."""
         while self._imposed:
             self._lift(self._imposed[-1])
-        before, self._healed = self._healed, self._snapshots(self._gates)
+        before = self._healed
+        self._healed = self._snapshots(self._gates)
         return summary(self._since(before))
 
     def close(self) -> None:

@@ -25,8 +25,14 @@ AFTERMATH_NS: Final = 10 * SECOND
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
 """``sync_file_range`` is not among them: it promises nothing."""
 WRITES: Final = (
-    *("write", "pwrite64", "writev", "pwritev", "pwritev2"),
-    *("sendfile", "splice", "copy_file_range"),
+    "write",
+    "pwrite64",
+    "writev",
+    "pwritev",
+    "pwritev2",
+    "sendfile",
+    "splice",
+    "copy_file_range",
 )
 RENAMES: Final = ("rename", "renameat", "renameat2")
 
@@ -236,7 +242,8 @@ class SystemCall:
 
     def write(self, address: int, data: bytes) -> None:
         """Write to the caller's memory, even if read-only; raise ``OSError`` if unmapped."""
-        size, offset = ctypes.c_size_t(len(data)), ctypes.c_long(address)
+        size = ctypes.c_size_t(len(data))
+        offset = ctypes.c_long(address)
         with self._memory() as memory:
             _checked(quick_libc().pwrite(memory, data, size, offset), f"address {address:#x}")
 
@@ -282,7 +289,8 @@ class SystemCall:
             found = [self._resolve(*where) for where in _NAMES.get(self.name, ())]
         found = [path for path in found if path[0] == "/"]
         if found and _read_link(f"/proc/{self.thread}/ns/mnt") != _read_link("/proc/self/ns/mnt"):
-            theirs, ours = self.look(lambda: mounts_of(self.thread)), mounts_of()
+            theirs = self.look(lambda: mounts_of(self.thread))
+            ours = mounts_of()
             return [str(translated(Path(path), theirs, ours)) for path in found]
         return found
 
@@ -305,9 +313,11 @@ class SystemCall:
             at = _AT_FDCWD if directory_at is None else self.arguments[directory_at]
             base = "cwd" if (at := ctypes.c_int(at).value) == _AT_FDCWD else f"fd/{at}"
             path = _read_link(f"{own}/{base}").rstrip("/")
-        parts, links = name.rstrip("/").split("/"), 0
+        parts = name.rstrip("/").split("/")
+        links = 0
         while parts:
-            parent, part = path, parts.pop(0)
+            parent = path
+            part = parts.pop(0)
             if part in ("", ".", ".."):
                 path = path.rpartition("/")[0] if part == ".." and path != root else path
             elif (path := f"{parent}/{part}").removeprefix(root) in _OWN_FOLDERS:
@@ -317,7 +327,8 @@ class SystemCall:
                 is_magic = path.startswith("/proc/")
                 with suppress(OSError):  # It is no link.
                     seen = path if is_magic else f"{own}/root{path.removeprefix(root)}"
-                    target, links = _read_link(seen), links + 1
+                    target = _read_link(seen)
+                    links = links + 1
                     parts[:0] = target.split("/")
                     path = parent if target[0] != "/" else "" if is_magic else root
         return path or "/"
@@ -337,7 +348,9 @@ def _open(path: str, flags: int) -> int:
 
 
 def _read_file(path: str) -> bytes:
-    libc, buffer, data = quick_libc(), ctypes.create_string_buffer(_PATH_MAX), b""
+    libc = quick_libc()
+    buffer = ctypes.create_string_buffer(_PATH_MAX)
+    data = b""
     file = _open(path, os.O_RDONLY)
     try:
         while count := _checked(libc.read(file, buffer, ctypes.c_size_t(len(buffer))), path):

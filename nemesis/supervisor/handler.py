@@ -62,7 +62,11 @@ class Handler(Protocol):
 # --------------------------------------------------------------------------------------
 # Compile the calls to be trapped into a seccomp filter, a program in classic BPF.
 
-_LOAD, _IF_EQUAL, _IF_ANY_BIT, _AND, _RETURN = 0x20, 0x15, 0x45, 0x54, 0x06
+_LOAD = 0x20
+_IF_EQUAL = 0x15
+_IF_ANY_BIT = 0x45
+_AND = 0x54
+_RETURN = 0x06
 _NUMBER_AT, _ARCHITECTURE_AT, _ARGUMENTS_AT = 0, 4, 16
 """Offsets in ``struct seccomp_data``."""
 _NOTIFY: Final = 0x7FC00000

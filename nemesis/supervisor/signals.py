@@ -15,9 +15,18 @@ from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Trap
 
 _IRRELEVANT: Final = (
-    *("SIGINT", "SIGQUIT", "SIGTERM"),  # They ask the node to end.
+    "SIGINT",
+    "SIGQUIT",
+    "SIGTERM",  # They ask the node to end.
     # A thread causes these itself, and so does not get them while it waits.
-    *("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGPIPE", "SIGSEGV", "SIGSYS", "SIGTRAP"),
+    "SIGABRT",
+    "SIGBUS",
+    "SIGFPE",
+    "SIGILL",
+    "SIGPIPE",
+    "SIGSEGV",
+    "SIGSYS",
+    "SIGTRAP",
 )
 _SHELLS: Final = ("sh", "ash", "bash", "dash", "busybox")
 """Many nodes are started by one of these, and they repeat interrupted calls themselves."""

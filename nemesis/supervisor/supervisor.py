@@ -190,7 +190,8 @@ class Supervisor:
         """Wait for something to do, and do it; return ``False`` when asked to end."""
         due = min([self._scan_due_ns, *(held.due for held in self._held)])
         wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
-        ready, began = self._poll.poll(wait_ms), self._clock.now()
+        ready = self._poll.poll(wait_ms)
+        began = self._clock.now()
         for descriptor, events in ready:
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
@@ -274,14 +275,15 @@ class Supervisor:
             self._fail(OutOfControl(f"cannot supervise {self._node}: {why}"))
         try:
             if not self._has_failed:
-                decision, chain = first(), self._chains.get(call.name, [])
+                decision = first()
+                chain = self._chains.get(call.name, [])
                 while decision is None and turn < len(chain):
                     (handler, traps), turn = chain[turn], turn + 1
                     if any(trap.catches(call.arguments) for trap in traps):
                         decision = handler.handle(call)
         except OSError as error:
             if listener.waits(cookie):
-                remedy = "; run as root" * isinstance(error, PermissionError)
+                remedy = "; run as root" if isinstance(error, PermissionError) else ""
                 why = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
                 self._fail(OutOfControl(why))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.
@@ -312,7 +314,10 @@ class Supervisor:
 # --------------------------------------------------------------------------------------
 # Receive the trapped calls of one life of a node, and answer them: see seccomp_unotify(2).
 
-_RECEIVE, _SEND, _IS_VALID, _SET_FLAGS = 0xC0502100, 0xC0182101, 0x80082102, 0x40082104
+_RECEIVE = 0xC0502100
+_SEND = 0xC0182101
+_IS_VALID = 0x80082102
+_SET_FLAGS = 0x40082104
 _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
 """The cookie, the thread, the call's number, its architecture, and its arguments."""
 _RESPONSE: Final = struct.Struct("=QqiI")

@@ -126,7 +126,8 @@ class Host:
 
     def _has_room(self, message: Message) -> bool:
         """Return whether ``message`` fits in the inbox, and if so, reserve its bytes there."""
-        held, size = self._arrived_bytes, bytes_held(message)
+        held = self._arrived_bytes
+        size = bytes_held(message)
         fits = held == 0 or size == 0 or held + size <= self._inbox_bytes_max
         if not fits or len(self._arrived) >= self._inbox_max:
             return False
@@ -200,7 +201,8 @@ class Host:
     def _take_in(self, node: Node, now: Nanos) -> None:
         """Pass the queued messages to the node, then call its ``tick`` if the timer has fired."""
         if self._arrived:
-            arrived, self._arrived = self._arrived, []
+            arrived = self._arrived
+            self._arrived = []
             self._arrived_bytes = 0
             for arrival, message in arrived:
                 waited = now - arrival

@@ -171,7 +171,8 @@ def _enter_namespaces() -> None:
             "--network hosts: a library of this process starts threads in each forked child, as"
             " gRPC does while a channel is open; close it, or set GRPC_ENABLE_FORK_SUPPORT=0"
         )
-    user, group = os.geteuid(), os.getegid()
+    user = os.geteuid()
+    group = os.getegid()
     if user == 0:  # In a user namespace, root could not become ``System.user``.
         linux.unshare(_NAMESPACES)
     else:  # We get every capability there, but stay who we are: some databases refuse root.
@@ -251,7 +252,10 @@ _MAC, _NAME, _KIND_AND_DATA, _NAMESPACE = 1, 3, 18, 28  # The attributes of a li
 _KIND, _DATA, _PEER = 1, 2, 1
 _LOCAL = 2  # An attribute of an address.
 _DESTINATION, _THROUGH = 1, 4  # The attributes of a route.
-_MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST = 254, 4, 253, 1
+_MAIN_TABLE = 254
+_STATIC = 4
+_ON_LINK = 253
+_UNICAST = 1
 
 _STATE, _DORMANT = 16, b"\5"
 _FLAGS: Final = struct.Struct("16sH22x")

@@ -30,7 +30,8 @@ class Lag:
 
     def record(self, poll: StatusPoll) -> None:
         for name, positions in self._positions.items():
-            value, known = getattr(poll.status, name), positions.get(poll.node)
+            value = getattr(poll.status, name)
+            known = positions.get(poll.node)
             if value is None:
                 continue
             self._heard_since_healing.add(poll.node)

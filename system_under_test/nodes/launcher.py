@@ -61,7 +61,9 @@ def main() -> None:
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
     try:
-        harness_end, guard, older = pidfd_open(options.parent), os.getpid(), _unused_segments()
+        harness_end = pidfd_open(options.parent)
+        guard = os.getpid()
+        older = _unused_segments()
         adopt_orphans()
         if options.supervisor is not None:
             submit(options.supervisor, options.filter)
@@ -132,7 +134,8 @@ def _is_served(address: tuple[str, int], *, or_udp: bool) -> bool:
 def _sweep(program: int) -> int:
     """Kill the program and all its descendants; return its exit status, negative for a signal."""
     os.kill(program, signal.SIGKILL)
-    status, killed = os.waitpid(program, 0)[1], set[int]()
+    status = os.waitpid(program, 0)[1]
+    killed = set[int]()
     with contextlib.suppress(ChildProcessError):  # Each survivor is, or has as ancestor, a child.
         while True:
             if not os.waitpid(-1, os.WNOHANG)[0]:

@@ -36,11 +36,12 @@ class LogFollower:
 
     def catch_up(self, *nodes: str) -> None:
         """Read the lines that were completed since the last call, of ``nodes`` or else of all."""
-        for node in (nodes or self._logs) if self.listeners else ():
-            for text in self._new_lines(node):
-                line = LoggedLine(node=node, text=text)
-                for listener in self.listeners:
-                    listener(line)
+        if self.listeners:
+            for node in nodes or self._logs:
+                for text in self._new_lines(node):
+                    line = LoggedLine(node=node, text=text)
+                    for listener in self.listeners:
+                        listener(line)
 
     def sizes(self) -> dict[str, int]:
         """Return the number of bytes in each log that exists, without reading any."""

@@ -199,12 +199,14 @@ class Nodes:
         await all_of(map(self._describe, self._members.values()))
 
     async def _describe(self, member: _Member) -> None:
-        node, name = member.node, NodeId(member.node.name)
+        node = member.node
+        name = NodeId(member.node.name)
         node.directory.mkdir(parents=True)
         node.trace.touch()
         if not overrides(self.guarded.system, "command"):
             host, port = await self.guarded.address(node)
-            ports, prefix = {next(iter(node.ports)): port}, f"{node.directory.parents[1].name}-"
+            ports = {next(iter(node.ports)): port}
+            prefix = f"{node.directory.parents[1].name}-"
             member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
             member.change("launch")
             return
@@ -399,7 +401,8 @@ class Nodes:
             OutOfControl: The port stays open, so the kill has not really ended the node.
         """
         over = loop_deadline(SILENCE_MAX_S)
-        at, runs_elsewhere = self[node], self._members[node].process is None
+        at = self[node]
+        runs_elsewhere = self._members[node].process is None
         while await self._unconnected(node) is None:
             if runs_elsewhere and await _hangs_up(at):
                 return
@@ -542,7 +545,8 @@ class Nodes:
             if member.process is not None:
                 await member.process.ended()  # Its last exit is judged by what it had suffered.
             member.has_died = False
-            before, member.node = member.node, replace(member.node, starts=member.node.starts + 1)
+            before = member.node
+            member.node = replace(member.node, starts=member.node.starts + 1)
             note_restart(before)
             if member.process is None:
                 await self.guarded.start(before)

@@ -227,7 +227,8 @@ class Polling:
     async def _poll_status(self, life: _Life) -> None:
         if "status" not in self._methods:
             return
-        node, asked = life.member.node.name, self._now()
+        node = life.member.node.name
+        asked = self._now()
         life.status = status = await self._ask("status", life.member, status_of)
         if status is not None:
             now = self._now()
@@ -238,7 +239,8 @@ class Polling:
             self.on_poll(poll)
 
     async def _poll_log(self, life: _Life) -> None:
-        node, asked = life.member.node.name, self._now()
+        node = life.member.node.name
+        asked = self._now()
         log = await self._ask("log", life.member, log_of)
         now = self._now()
         rest = LOG_REST * (now - asked)

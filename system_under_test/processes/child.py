@@ -256,7 +256,8 @@ class ChildProcess:
             ProcessFailed: The child is not running.
         """
         _ = self.pid
-        stopped, self._stopped = self._stopped, ()
+        stopped = self._stopped
+        self._stopped = ()
         tree.send(stopped, signal.SIGCONT)
 
     async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
@@ -307,7 +308,8 @@ class ChildProcess:
         lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
         older, last = lines[:-_LOG_LINES], lines[-_LOG_LINES:]
         # A long stack trace must not push out the lines that say what went wrong, and where.
-        fatal, frame = fatal_line(lines), crash_frame(lines)
+        fatal = fatal_line(lines)
+        frame = crash_frame(lines)
         kept = [] if fatal in "\n".join(last) else [fatal]
         if frame is not None and frame.line in older and crash_frame([*kept, *last]) != frame:
             kept.append(frame.line)

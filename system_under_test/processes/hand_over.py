@@ -37,7 +37,8 @@ def submit(channel: int, program: bytes) -> None:
     """
     call_libc("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
     try:
-        listener, kind = _install(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV), KILLABLE
+        listener = _install(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV)
+        kind = KILLABLE
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise

@@ -293,7 +293,8 @@ class RoutedClient(OperationClient):
             self._clients[self._chosen].abandon()
             if self._clients[self._chosen].connecting:
                 self._unfinished.append(self._clients)
-                self._clients, self._chosen = {}, ""
+                self._clients = {}
+                self._chosen = ""
 
     async def close(self) -> None:
         """Close all clients at the same time, unless the last call was still connecting."""

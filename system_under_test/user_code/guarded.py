@@ -444,7 +444,8 @@ class FirstCalls:
         """
         if self._is_over or len(self._mistakes) < at_least:
             return None
-        count, first = len(self._mistakes), self._mistakes[0]
+        count = len(self._mistakes)
+        first = self._mistakes[0]
         if all(mistake.startswith(NotImplementedError.__name__) for mistake in self._mistakes):
             return (
                 "the client cannot make the calls of this workload ('hearsay list workloads' lists"

@@ -189,7 +189,8 @@ class UserLoop:
         except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
             answer = raised_by(error, job.function)
         if hasattr(type(answer), "__await__"):
-            job.function, job.arguments = _awaited, (answer,)
+            job.function = _awaited
+            job.arguments = (answer,)
             if job.is_cancelled:
                 job.drop()
             else:
@@ -263,7 +264,8 @@ def logging_to(file: Path) -> Iterator[None]:
 
     Some drivers warn of every broken connection, so their lines would bury those of the run.
     """
-    console, handler = logging.lastResort, logging.FileHandler(file, encoding="utf-8", delay=True)
+    console = logging.lastResort
+    handler = logging.FileHandler(file, encoding="utf-8", delay=True)
 
     def is_user_code(record: logging.LogRecord) -> bool:
         # Messages from asyncio stay on the console: they may report a bug in the harness.

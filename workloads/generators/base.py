@@ -247,7 +247,8 @@ class Mix:
                 case Pending():
                     return step, Mix((*inners[:at], inner, *inners[at + 1 :]), draws)
                 case Exhausted():
-                    inners, draws = inners[:at] + inners[at + 1 :], following
+                    inners = inners[:at] + inners[at + 1 :]
+                    draws = following
                 case _:
                     assert_never(step)
         return EXHAUSTED, Mix((), draws)
@@ -360,7 +361,8 @@ def redrawn(generator: Any, rng: random.Random) -> Any:
     if isinstance(generator, Struct):
         names, changed = generator.__struct_fields__, structs.replace
     elif is_dataclass(generator) and not isinstance(generator, type):
-        names, changed = tuple(field.name for field in fields(generator)), replace
+        names = tuple(field.name for field in fields(generator))
+        changed = replace
     else:
         return generator
     parts = {

@@ -117,7 +117,8 @@ class Reserve:
                     outside = _outward(process, context.concurrency, first, count)
                     return Invoke(outside, call), self._with(inners, context.concurrency)
                 case Pending(until=time):
-                    until, left = min(until, time), True
+                    until = min(until, time)
+                    left = True
                 case Exhausted():
                     pass
                 case _:

@@ -51,7 +51,8 @@ class Consumers:
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
         assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        process, offsets = completion.process, dict(self.offsets)
+        process = completion.process
+        offsets = dict(self.offsets)
         match completion.call, completion.outcome:
             case _, Indeterminate():
                 offsets.pop(process, None)
@@ -133,7 +134,9 @@ class CommittingConsumers:
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
         assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        call, outcome, consumers = completion.call, completion.outcome, dict(self.consumers)
+        call = completion.call
+        outcome = completion.outcome
+        consumers = dict(self.consumers)
         if isinstance(call, Txn) and isinstance(outcome, Ok):
             for worker, consumer in self.consumers.items():
                 if consumer.process == completion.process:

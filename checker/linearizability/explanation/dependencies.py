@@ -99,7 +99,8 @@ def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
     for position, op in enumerate(ops):
         if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
             text = text_of(op.outcome) or ""
-            starts, seen = [0, len(initial)], {0, len(initial)}
+            starts = [0, len(initial)]
+            seen = {0, len(initial)}
             for start in starts:  # The list grows during the loop.
                 for end in (start + size for size in sizes if start + size <= len(text)):
                     if text[start:end] in nodes:

@@ -206,7 +206,8 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
         ]
         is_set = bool(added) and isinstance(added[0].call, Add)
         if is_set or 0 < len(added) < times:
-            name, whole = describe_value(element), "set" if is_set else "list"
+            name = describe_value(element)
+            whole = "set" if is_set else "list"
             brief = f"process {read.process} read a {whole} in which {name} appears"
             brief += f" {how_often(times)}"
             if not is_set:

@@ -348,7 +348,8 @@ class _Story:
     def explain(self, model: Model[State], budget: Budget) -> Explanation:
         """Return the most specific explanation that fits the model and the evidence."""
         if isinstance(model, CasRegister):
-            accused, acts = self.counterexample.op, Acts(self.clock)
+            accused = self.counterexample.op
+            acts = Acts(self.clock)
             if found := tell_of_values(self.ops, self.evidence, accused, model, self.clock):
                 return found
             if not self.is_stretch and (

@@ -151,7 +151,8 @@ def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...
     state = model.initial
     changes: list[tuple[Op, object]] = []
     for op in order:
-        before, state = state, model.step(state, op.call, answer_of(op))
+        before = state
+        state = model.step(state, op.call, answer_of(op))
         if state != before:
             changes.append((op, before))
     for op, before in reversed(changes):

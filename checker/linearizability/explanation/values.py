@@ -76,7 +76,8 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
     The result is a clause to append to an explanation: "; 7 can only have come from process 2's
     write of 7, but ...".
     """
-    facts, acts = _Facts(ops, model), Acts(clock)
+    facts = _Facts(ops, model)
+    acts = Acts(clock)
     if facts.value_seen(op) is None:
         return ""
     sources = [acts.attempt(each) + of_unknown_outcome(each) for each in facts.serving(op)]
@@ -431,7 +432,8 @@ def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list
     chains: dict[Hashable, list[Hashable]] = {}
     seen = {model.needs(op.call, op.outcome) for op in evidence if isinstance(op.outcome, Ok)}
     for op in evidence:
-        found, left = model.needs(op.call, answer_of(op)), model.installs(op.call, answer_of(op))
+        found = model.needs(op.call, answer_of(op))
+        left = model.installs(op.call, answer_of(op))
         # An indeterminate op happened if somebody saw the value that only this op installs.
         happened = isinstance(op.outcome, Ok) or (
             not isinstance(op.outcome, Failed) and left in seen and installed[left] == 1

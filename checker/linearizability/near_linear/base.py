@@ -113,7 +113,8 @@ class Rows:
         Cost: O(values).
         """
         # ``index`` finds what is equal, and 1 == True == 1.0: compare types as well.
-        wanted, start = identity(value), 0
+        wanted = identity(value)
+        start = 0
         values = self.values
         while True:
             try:
@@ -129,8 +130,14 @@ class Rows:
 
 
 _PER_ROW: Final = (
-    *("invoked", "completed", "process", "f", "outcome"),
-    *("argument", "expected", "result"),
+    "invoked",
+    "completed",
+    "process",
+    "f",
+    "outcome",
+    "argument",
+    "expected",
+    "result",
 )
 
 

@@ -16,10 +16,20 @@ from hearsay.histories.columns import Columns
 
 MODELS: Final = frozenset(
     {
-        *("register", "cas-register", "set", "list-append", "unique-ids"),
-        *("queue", "stack", "priority-queue", "unordered-queue"),
+        "register",
+        "cas-register",
+        "set",
+        "list-append",
+        "unique-ids",
+        "queue",
+        "stack",
+        "priority-queue",
+        "unordered-queue",
         "kv",
-        *("owned-mutex", "reentrant-mutex", "fenced-mutex", "semaphore"),
+        "owned-mutex",
+        "reentrant-mutex",
+        "fenced-mutex",
+        "semaphore",
     }
 )
 """The models with a near-linear algorithm, named as in ``hearsay.checker.models.catalogue``."""

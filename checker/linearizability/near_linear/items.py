@@ -81,7 +81,10 @@ def pair(  # type: ignore[no-untyped-def]
         A code, and the numbers of entries filled in ``items``, ``empties`` and ``unsure``. The code
         is ``FINE`` or a key of ``REASONS`` or ``HINTS``. The ops at fault are written to ``named``.
     """
-    code, many, empty, jokers = FINE, 0, 0, 0
+    code = FINE
+    many = 0
+    empty = 0
+    jokers = 0
     for at in range(low, high):
         if outcome[at] == FAILED:
             continue
@@ -196,9 +199,20 @@ def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
     items = np.empty((6, high - low), dtype=np.int64)
     empties, unsure = np.empty((2, high - low), dtype=np.int64)
     _, many, empty, jokers = pair(
-        *(low, high, rows.kinds(*CALLS), rows.outcome, rows.invoked, rows.completed),
-        *(rows.argument, rows.result, by_value[0], by_value[1]),
-        *(items, empties, unsure, np.empty(4, dtype=np.int64)),
+        low,
+        high,
+        rows.kinds(*CALLS),
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        rows.result,
+        by_value[0],
+        by_value[1],
+        items,
+        empties,
+        unsure,
+        np.empty(4, dtype=np.int64),
     )
     return items[:, :many], empties[:empty].tolist(), unsure[:jokers].tolist()
 

@@ -77,11 +77,25 @@ def decide_keys(
     moment = np.empty(rows.row.size, dtype=np.int64)
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 2), -1, dtype=np.int64)
-    kind, wanted, token = rows.kinds(*_CALLS), _integers(rows, rows.expected), _tokens(rows)
+    kind = rows.kinds(*_CALLS)
+    wanted = _integers(rows, rows.expected)
+    token = _tokens(rows)
     _decide(
-        *(rows.starts, kind, rows.outcome, rows.invoked, rows.completed, rows.process),
-        *(rows.argument, wanted, token, len(rows.values), lock.value, permits),
-        *(codes, named, moment),
+        rows.starts,
+        kind,
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.process,
+        rows.argument,
+        wanted,
+        token,
+        len(rows.values),
+        lock.value,
+        permits,
+        codes,
+        named,
+        moment,
     )
     return [
         _answer(rows, key, moment, code, core)
@@ -164,7 +178,8 @@ def _session(rows: Rows, key: int, at: int) -> list[int]:
     """
     low, high = rows.span(key)
     mine = (rows.argument[low:high] == rows.argument[at]) & (rows.outcome[low:high] != FAILED)
-    kind, many = rows.kinds(*_CALLS), _integers(rows, rows.expected)
+    kind = rows.kinds(*_CALLS)
+    many = _integers(rows, rows.expected)
     session: list[int] = []
     held = 0
     for other in (np.flatnonzero(mine) + low).tolist():

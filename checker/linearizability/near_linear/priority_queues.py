@@ -82,8 +82,17 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     _decide(
-        *(rows.starts, rows.kinds(*CALLS), rows.outcome, rows.invoked, rows.completed),
-        *(rows.argument, rows.result, len(rows.values), rank, codes, named),
+        rows.starts,
+        rows.kinds(*CALLS),
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        rows.result,
+        len(rows.values),
+        rank,
+        codes,
+        named,
     )
     return [
         _answer(rows, key, rank, code, core)

@@ -99,8 +99,17 @@ def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     _decide(
-        *(rows.starts, rows.kinds(*CALLS), rows.outcome, rows.invoked, rows.completed),
-        *(rows.argument, rows.result, len(rows.values), fifo, codes, named),
+        rows.starts,
+        rows.kinds(*CALLS),
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        rows.result,
+        len(rows.values),
+        fifo,
+        codes,
+        named,
     )
     return [
         _answer(rows, key, fifo, code, core)
@@ -186,13 +195,14 @@ def _is_explained(rows: Rows, key: int) -> bool:
     ``_supposed`` makes the guess. False does not prove a violation, since another guess may work.
     """
     items, empties, unsure = _supposed(rows, key)
-    many, named = items.shape[1], np.empty(4, dtype=np.int64)
+    many = items.shape[1]
+    named = np.empty(4, dtype=np.int64)
     times = (rows.invoked, rows.completed)
     return bool(
         _overtaken(items, many, named) == FINE
-        and _left_behind(
-            *(items, many, np.array(unsure, np.int64), len(unsure), rows.invoked, named)
-        )[1]
+        and _left_behind(items, many, np.array(unsure, np.int64), len(unsure), rows.invoked, named)[
+            1
+        ]
         == 0
         and empties_fit(items, many, np.array(empties, np.int64), len(empties), *times, named)
     )
@@ -212,7 +222,8 @@ def _witness(rows: Rows, key: int, fifo: bool) -> Int64s:
         rank[order] = np.arange(many)
     else:
         takes = items[TAKE_FROM]
-        puts, rank = np.minimum(items[PUT_BY], takes), np.arange(many)
+        puts = np.minimum(items[PUT_BY], takes)
+        rank = np.arange(many)
         segment = np.searchsorted(np.sort(moments), takes, side="left")
     taken = items[TAKE] >= 0
     ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empties, np.int64)))

@@ -77,15 +77,25 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
 
     Cost: O(n log n), for one binary search per value; all else is O(n).
     """
-    kind, first = rows.kinds("read", "write", "cas"), rows.number_of(initial)
+    kind = rows.kinds("read", "write", "cas")
+    first = rows.number_of(initial)
     if rows.keys == 1 and _is_ambiguous(rows, kind, first):
         return [_answer(rows, 0, first, _TWICE, [])]
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     _decide(
-        *(rows.starts, kind, rows.outcome, rows.invoked, rows.completed),
-        *(rows.argument, rows.expected, rows.result),
-        *(len(rows.values), first, codes, named),
+        rows.starts,
+        kind,
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        rows.expected,
+        rows.result,
+        len(rows.values),
+        first,
+        codes,
+        named,
     )
     return [
         _answer(rows, key, first, code, core)
@@ -165,8 +175,18 @@ def _witness(rows: Rows, key: int, first: int) -> Int64s:
     kind = rows.kinds("read", "write", "cas")
     point = np.full((high - low, 4), -1, dtype=np.int64)
     _place(
-        *(low, high, kind, rows.outcome, rows.invoked, rows.completed),
-        *(rows.argument, rows.expected, rows.result, len(rows.values), first, point),
+        low,
+        high,
+        kind,
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        rows.expected,
+        rows.result,
+        len(rows.values),
+        first,
+        point,
     )
     order = np.lexsort((point[:, 3], point[:, 2], point[:, 1], point[:, 0]))
     return np.asarray(order[point[order, 3] >= 0] + low)
@@ -318,7 +338,10 @@ def _walk(  # type: ignore[no-untyped-def]
                 continue
             if seen[value] < 0 and outcome[root] != OK:
                 continue
-        at, head, tail, depth = root, -1, -1, 0
+        at = root
+        head = -1
+        tail = -1
+        depth = 0
         while True:
             if at >= 0:
                 if tail >= 0 and completed[at] < invoked[tail]:
@@ -453,7 +476,8 @@ def _place(  # type: ignore[no-untyped-def]
         if kind[at] == _WRITE or (kind[at] == _CAS and happened[at - low]):
             if not happened[at - low]:
                 continue
-            root, depth = zones[3, at], 2 * zones[4, at]
+            root = zones[3, at]
+            depth = 2 * zones[4, at]
         elif outcome[at] == OK:
             root, depth = -1, 1
             if result[at] != first:

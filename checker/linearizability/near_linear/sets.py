@@ -165,13 +165,26 @@ def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[Patte
     first read have ``place`` 0; "add b", "add c" and the second read have ``place`` 1. ``fresh``
     counts the new elements in each read: here 1 and 2.
     """
-    kind, truth = rows.kinds(*_CALLS), _truths(rows)
+    kind = rows.kinds(*_CALLS)
+    truth = _truths(rows)
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     moment, step = np.zeros((2, rows.row.size), dtype=np.int64)
     _decide(
-        *(rows.starts, kind, rows.outcome, rows.invoked, rows.completed, rows.argument),
-        *(truth, place, fresh, len(rows.values), codes, named, moment, step),
+        rows.starts,
+        kind,
+        rows.outcome,
+        rows.invoked,
+        rows.completed,
+        rows.argument,
+        truth,
+        place,
+        fresh,
+        len(rows.values),
+        codes,
+        named,
+        moment,
+        step,
     )
     return [
         _answer(rows, key, place, (moment, step), code, core)

@@ -189,7 +189,8 @@ class _Key:
 
     def _is_possible(self, text: str) -> bool:
         """Return whether zero or more appends turn the initial or a written value into ``text``."""
-        possible, pending = self._possible, [text]
+        possible = self._possible
+        pending = [text]
         while text not in possible:
             top = pending[-1]
             rests = [top[: -len(end)] for end in self._ends(top)]

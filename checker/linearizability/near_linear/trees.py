@@ -94,7 +94,8 @@ def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
     left, right = low + size, high + size
     if left >= right:
         return
-    first, last = left, right - 1
+    first = left
+    last = right - 1
     while left < right:
         if left % 2 == 1:
             tree[left] += number

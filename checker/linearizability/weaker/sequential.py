@@ -64,7 +64,8 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
             return conclude((), answers_in(history), counted)
         if answer is not None:
             return _refuted(history, model, initial, budget.for_evidence())
-        cause, explored = search.cause, len(search.seen)
+        cause = search.cause
+        explored = len(search.seen)
     return Inconclusive(cause, f"undecided: gave up after {explored:,} configurations")
 
 

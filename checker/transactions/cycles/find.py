@@ -328,13 +328,15 @@ class _Hunt:
         edges if it has found a cycle, or ``limits[1]`` edges if it has not.
         """
         region = self._region
-        table, accepts = kind.table(extras), kind.accepting()
+        table = kind.table(extras)
+        accepts = kind.accepting()
         states = len(table)
         places = region.nodes * states
         way = np.full((2, places), -1, dtype=np.int64)
         queues = np.empty((3, 2 * places + 2), dtype=np.int64)
         best: list[int] = []
-        length_max, done = 1 << 30, 0
+        length_max = 1 << 30
+        done = 0
         for edge in first:
             place, work, used = region.run.walk_home(
                 self._by_source.start,
@@ -400,10 +402,8 @@ def _simplest(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
         seen: dict[int, int] = {}
         for place, step in enumerate(steps):
             if step.src in seen:
-                inner, outer = (
-                    steps[seen[step.src] : place],
-                    steps[: seen[step.src]] + steps[place:],
-                )
+                inner = steps[seen[step.src] : place]
+                outer = steps[: seen[step.src]] + steps[place:]
                 steps = min(inner, outer, key=lambda part: (is_other(part), len(part)))
                 break
             seen[step.src] = place

@@ -162,12 +162,16 @@ def walk_home(
     examined and places reached. ``queues[2]`` receives those places. ``way`` receives each one's
     distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
     """
-    states, same_key = table.shape[0], table.shape[1] > SAME_KEY
+    states = table.shape[0]
+    same_key = table.shape[1] > SAME_KEY
     distance, parent = way[0], way[1]
     here, ahead, touched = queues[0], queues[1], queues[2]
     here[0] = touched[0] = edges[1, first] * states
     distance[here[0]], parent[here[0]] = 1, -1
-    work, used, waiting, level = 0, 1, 1, 1
+    work = 0
+    used = 1
+    waiting = 1
+    level = 1
     while waiting > 0 and level <= length_max:
         following = 0
         while waiting > 0:

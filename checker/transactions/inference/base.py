@@ -114,7 +114,8 @@ class Edges:
 
     def graph(self, columns: TxnColumns) -> Graph:
         """Return the edges as a graph of these transactions."""
-        txns, kind = len(columns.index), self.kind[: self.count]
+        txns = len(columns.index)
+        kind = self.kind[: self.count]
         # Below read committed, a write that was seen may still have been rolled back.
         overwritten = np.flatnonzero(kind == WW)
         kind[overwritten[columns.outcome[self.src[overwritten]] != OK]] = WW_INFERRED

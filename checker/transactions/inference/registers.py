@@ -256,7 +256,8 @@ def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int
     usable = _certainly_written(inferred, seen) & (writes.final[writes.writer[seen]] == 1)
     last: dict[str, tuple[int, int]] = {}
     for read, version in zip(reads[usable].tolist(), seen[usable].tolist(), strict=True):
-        key, txn = columns.keys[columns.key[read]], int(writes.txn_of[read])
+        key = columns.keys[columns.key[read]]
+        txn = int(writes.txn_of[read])
         if (key, columns.index[txn]) in options.final_reads:
             last[key] = version, txn
     return dict(last.values())
@@ -267,7 +268,8 @@ def _by_final_reads(inferred: Inferred) -> Iterator[tuple[int, int]]:
     columns, writes = inferred.columns, inferred.writes
     finals = {int(columns.version_key[version]): version for version in inferred.final_reader}
     for write in np.flatnonzero((columns.f == WRITE) & (writes.final == 1)).tolist():
-        txn, version = writes.txn_of[write], int(columns.argument[write])
+        txn = writes.txn_of[write]
+        version = int(columns.argument[write])
         final = finals.get(int(columns.key[write]), version)
         if (
             final != version
@@ -372,7 +374,8 @@ def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successio
     writes, version_key = inferred.writes, inferred.columns.version_key
     writer = writes.writer
     known = slots < len(writer)
-    slots, later = slots[known].astype(np.int64), later[known].astype(np.int64)
+    slots = slots[known].astype(np.int64)
+    later = later[known].astype(np.int64)
     circular = np.isin(slots << 32 | later, later << 32 | slots)
     slots, later = slots[~circular], later[~circular]
     one, other = (writes.txn_of[writer[each]].astype(np.int64) for each in (slots, later))

@@ -184,7 +184,8 @@ class CaseSearch:
         # The writer and the readers of each version come before the writer of the next.
         read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_from))
         version = np.append(np.arange(len(order)), read)
-        src, dst = np.append(accesses.writer, accesses.reader), successor[version]
+        src = np.append(accesses.writer, accesses.reader)
+        dst = successor[version]
         kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [len(order), len(read)])
         graph = self._inferred.graph
         new = (dst >= 0) & (src != dst) & (src < graph.txns)

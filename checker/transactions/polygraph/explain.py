@@ -165,10 +165,12 @@ class Reasons:
         for twice in np.flatnonzero(writes.repeated):
             entry.pop((int(columns.version_key[twice]), int(twice)), None)
         for m in answered_outside(self._inferred):
-            key, version = int(columns.key[m]), self._words.last_seen(int(m))
+            key = int(columns.key[m])
+            version = self._words.last_seen(int(m))
             if version < 0:
                 entry.setdefault((key, version), _Entry(key, version, -1))
-            seen, reader = entry.get((key, version)), int(writes.txn_of[m])
+            seen = entry.get((key, version))
+            reader = int(writes.txn_of[m])
             if seen is not None and reader != seen.writer:
                 self._readers.setdefault(seen, []).append(reader)
                 self._take_read(seen.writer, reader, key)

@@ -213,7 +213,8 @@ def deduce(
             if impossible == 0 or ordered == NOTHING:
                 continue
             a, b = (entries[i], entries[j]) if impossible == 2 else (entries[j], entries[i])
-            x, y = place[writer[a]] + moments - 1, place[writer[b]]
+            x = place[writer[a]] + moments - 1
+            y = place[writer[b]]
             added += not order[x, y]
             order[x, y] = 1
             for at in range(reader_from[a], reader_from[a + 1] if ordered == ALL else 0):
@@ -281,7 +282,8 @@ def explore(
         queue: Scratch space, one number per node.
         parent, label: Receive the node from which v was reached, and the label of that edge or -1.
     """
-    low, high = min(place[source], place[goal]), max(place[source], place[goal])
+    low = min(place[source], place[goal])
+    high = max(place[source], place[goal])
     queue[0], seen[side, source] = source, stamp
     visited, by_known, by_guessed = 1, 0, 0
     while by_guessed < visited and seen[side, goal] != stamp:

@@ -75,8 +75,17 @@ def chains_of(inferred: Inferred, run: Any) -> SessionChains:
     by_end = np.argsort(ended, kind="stable")
     spare = np.empty(processes, dtype=np.int64)
     count = run.link_chains(
-        *(process, last, columns.invoked, ended, by_end, chain_of, spare, latest),
-        *(chain, place, previous),
+        process,
+        last,
+        columns.invoked,
+        ended,
+        by_end,
+        chain_of,
+        spare,
+        latest,
+        chain,
+        place,
+        previous,
     )
     chain[txns] = count
     return SessionChains(count, chain, place, previous, count == np.count_nonzero(last >= 0))
@@ -129,9 +138,16 @@ class Bits:
         return _listed(
             len(accesses.reader),
             lambda one, other: self._run.overwritten_by_bits(
-                *(accesses.key, accesses.writer, accesses.reader_from, accesses.reader),
-                *(first, BIT, reach, np.full(len(accesses.writer), -1, dtype=np.int32)),
-                *(one, other),
+                accesses.key,
+                accesses.writer,
+                accesses.reader_from,
+                accesses.reader,
+                first,
+                BIT,
+                reach,
+                np.full(len(accesses.writer), -1, dtype=np.int32),
+                one,
+                other,
             ),
         )
 
@@ -173,8 +189,14 @@ class VectorClocks:
         for first in range(0, chains.count, width):
             clock = np.zeros((accesses.txns, min(width, chains.count - first)), dtype=np.int32)
             self._run.advance_clocks(
-                *(self.sequence, self._out.start, self._out.order, self._dst),
-                *(chains.chain, chains.place, first, clock),
+                self.sequence,
+                self._out.start,
+                self._out.order,
+                self._dst,
+                chains.chain,
+                chains.place,
+                first,
+                clock,
             )
             yield first, clock
 
@@ -192,11 +214,19 @@ class VectorClocks:
         return _listed(
             len(accesses.reader),
             lambda one, other: self._run.overwritten_by_clock(
-                *(accesses.key, accesses.writer, accesses.reader_from, accesses.reader),
-                *(ranked, chains.chain[ranked], chains.place[ranked], first, clock),
+                accesses.key,
+                accesses.writer,
+                accesses.reader_from,
+                accesses.reader,
+                ranked,
+                chains.chain[ranked],
+                chains.place[ranked],
+                first,
+                clock,
                 np.empty(chains.count + 2, dtype=np.int64),
                 np.empty(clock.shape[1], dtype=np.int32),
-                *(one, other),
+                one,
+                other,
             ),
         )
 
@@ -227,18 +257,22 @@ def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) ->
     key, txns = accesses.key, accesses.txns
     sequence = np.arange(txns - 1) if process is None else stable_order(made_dense(process))
     keys = 0 if process is None else int(key.max(initial=-1)) + 1
-    source, read_key, write_key = (
-        accesses.writer[accesses.read],
-        key[accesses.read],
-        key[accesses.write],
-    )
+    source = accesses.writer[accesses.read]
+    read_key = key[accesses.read]
+    write_key = key[accesses.write]
     return _listed(
         len(source),
         lambda one, other: run.overwritten_at_once(
-            *(source, accesses.read_from, read_key, accesses.write_from, write_key),
-            *(sequence, sequence if process is None else process),
+            source,
+            accesses.read_from,
+            read_key,
+            accesses.write_from,
+            write_key,
+            sequence,
+            sequence if process is None else process,
             *(np.full(size, -1, dtype=np.int32) for size in (keys, txns)),
-            *(one, other),
+            one,
+            other,
         ),
     )
 
@@ -329,7 +363,8 @@ class _Paths:
         self._reach: NDArray[np.uint64] = np.empty(
             (polygraph.nodes, (polygraph.moments + 63) // 64), dtype=np.uint64
         )
-        self.src, self.dst = polygraph.src[:0], polygraph.dst[:0]
+        self.src = polygraph.src[:0]
+        self.dst = polygraph.dst[:0]
         self.is_contradictory = False
         self.add(polygraph.src, polygraph.dst)
 
@@ -354,8 +389,17 @@ class _Paths:
         graph, accesses = self._polygraph, self._polygraph.accesses
         src, dst = np.empty((2, len(self._first) + _ROOM), dtype=np.int32)
         pairs, edges, impossible = self._run.prune(
-            *(self._first, self._second, accesses.writer, accesses.reader_from, accesses.reader),
-            *(graph.begin, graph.commit, BIT, self._reach, src, dst),
+            self._first,
+            self._second,
+            accesses.writer,
+            accesses.reader_from,
+            accesses.reader,
+            graph.begin,
+            graph.commit,
+            BIT,
+            self._reach,
+            src,
+            dst,
         )
         self._first, self._second = self._first[:pairs], self._second[:pairs]
         self.is_contradictory |= impossible > 0

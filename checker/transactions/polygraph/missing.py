@@ -137,7 +137,9 @@ def _by_cases(kind: str, cases: Sequence[Case], rows: Sequence[int], words: Word
     """Describe an anomaly that arises in each of the ``cases``, which number ``rows`` from 0."""
 
     def phrase(step: Step) -> str:
-        one, other, key = f"T{step.src + 1}", f"T{step.dst + 1}", words.key(step.key)
+        one = f"T{step.src + 1}"
+        other = f"T{step.dst + 1}"
+        key = words.key(step.key)
         if step.kind == RW:
             return f"{one} missed what {other} wrote to {key}"
         return f"{other} {'read' if step.kind == WR else 'came after'} what {one} wrote to {key}"
@@ -201,7 +203,8 @@ def _smallest(
     while left and not fails(tuple(sorted(needed))):
         if deadline():
             return tuple(sorted((*left, *needed)))
-        low, high = 0, len(left)
+        low = 0
+        high = len(left)
         while high - low > 1 and not deadline():
             middle = (low + high) // 2
             part = tuple(sorted((*left[:middle], *needed)))

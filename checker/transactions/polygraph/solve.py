@@ -102,7 +102,8 @@ def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Solut
     sequence = sorted_forward(nodes, adjacency(nodes, polygraph.src, run), polygraph.dst, run)
     if sequence is None:
         return Solution.NO_ORDER
-    timeline, clauses = Timeline(polygraph, sequence, run), Clauses()
+    timeline = Timeline(polygraph, sequence, run)
+    clauses = Clauses()
     guesses = _Guesses(polygraph, timeline, clauses)
     while not budget.deadline():
         if clauses.conflicts >= conflicts_max:
@@ -251,7 +252,8 @@ class Clauses:
     def _falsify(self, literal: int) -> Clause:
         """Visit the clauses that a false literal watches; return a violated one, or else ``[]``."""
         holds = self.holds
-        clauses, self._watched[literal] = self._watched[literal], []
+        clauses = self._watched[literal]
+        self._watched[literal] = []
         conflict: Clause = []
         for clause in clauses:
             if clause[0] == literal:
@@ -324,7 +326,8 @@ class Timeline:
         self.place = np.argsort(self._node_at)
         self._guessed = _unset(1, LABEL + 1)
         self._edges = 0
-        self._newest, self._seen = _unset(2, nodes), _unset(2, nodes)
+        self._newest = _unset(2, nodes)
+        self._seen = _unset(2, nodes)
         self._stamp = 0
         self._queue, self._parent, self._label, self._txn_of = _unset(4, nodes)
         self._txn_of[polygraph.begin] = self._txn_of[polygraph.commit] = np.arange(accesses.txns)
@@ -339,10 +342,22 @@ class Timeline:
         """
         graph, accesses = self._polygraph, self._polygraph.accesses
         self._replayed, self._logged, one, other = self._run.replay(
-            *(self._replayed, self._logged, self._node_at, self.place, self._txn_of),
-            *(graph.begin, graph.commit, accesses.writer, accesses.key, accesses.placed),
-            *(accesses.read_from, accesses.read, accesses.write_from, accesses.write),
-            *(self._current, self._log),
+            self._replayed,
+            self._logged,
+            self._node_at,
+            self.place,
+            self._txn_of,
+            graph.begin,
+            graph.commit,
+            accesses.writer,
+            accesses.key,
+            accesses.placed,
+            accesses.read_from,
+            accesses.read,
+            accesses.write_from,
+            accesses.write,
+            self._current,
+            self._log,
         )
         return None if one < 0 else (int(one), int(other))
 
@@ -377,8 +392,19 @@ class Timeline:
 
     def _explore(self, side: int, source: int, goal: int) -> int:
         visited: int = self._run.explore(
-            *(side, source, goal, self._stamp, self.place, self._start, self._known),
-            *(self._newest, self._guessed, self._seen, self._queue, self._parent, self._label),
+            side,
+            source,
+            goal,
+            self._stamp,
+            self.place,
+            self._start,
+            self._known,
+            self._newest,
+            self._guessed,
+            self._seen,
+            self._queue,
+            self._parent,
+            self._label,
         )
         return visited
 

@@ -42,7 +42,9 @@ def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode
         BadInput: There is no such system, or a file cannot be written.
     """
     tested = find_system(given)
-    folder, root, file = tested.folder, _root_of(tested.folder), tested.file
+    folder = tested.folder
+    root = _root_of(tested.folder)
+    file = tested.file
     if not (inside := str(folder.relative_to(root))).isprintable() or "${{" in inside:
         raise BadInput(f"{inside!r}: a workflow cannot name this folder; rename it")
     steps = []
@@ -87,8 +89,10 @@ def _write_workflow(
 
     ``kernel`` has the steps that deterministic runs need.
     """
-    installed, inside = metadata.distribution("hearsay"), tested.folder.relative_to(root)
-    address, wheel = address_of(installed), f".github/{wheel_name(installed)}"
+    installed = metadata.distribution("hearsay")
+    inside = tested.folder.relative_to(root)
+    address = address_of(installed)
+    wheel = f".github/{wheel_name(installed)}"
     driver = "" if tested.file else tested.system.partition("_")[0]
     extra = f"[{driver}]" if driver in installed.metadata.get_all("Provides-Extra", ()) else ""
     nox = _nox(noxfile, root)
@@ -287,7 +291,8 @@ def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
     for path in (*manual.pages().values(), *manual.examples()):  # A checkout has them elsewhere.
         files[f"hearsay/manual/{path.relative_to(manual.home())}"] = path.read_bytes()
     files |= {f"{info}/{name}": text.encode() for name, text in texts.items() if text}
-    record, packed = io.StringIO(), io.BytesIO()
+    record = io.StringIO()
+    packed = io.BytesIO()
     rows = [(name, _digest(content), len(content)) for name, content in files.items()]
     csv.writer(record).writerows([*rows, (f"{info}/RECORD", "", "")])
     files[f"{info}/RECORD"] = record.getvalue().encode()

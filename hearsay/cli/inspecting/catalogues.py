@@ -82,7 +82,8 @@ def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) ->
 
 
 def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
-    supported, routine = catalogue.supported(nodes), catalogue.routine(nodes)
+    supported = catalogue.supported(nodes)
+    routine = catalogue.routine(nodes)
     kinds = {}
     for kind, known in catalogue.kinds.items():
         if kind not in supported:
@@ -113,7 +114,8 @@ def _list(kinds: Sequence[_Kind]) -> None:
     parts = []
     for how, group in working.items():
         rows = (
-            f"  {each.kind:{width}}  {each.summary}" + f" ({each.why_not})" * bool(each.why_not)
+            f"  {each.kind:{width}}  {each.summary}"
+            + (f" ({each.why_not})" if each.why_not else "")
             for each in group
         )
         parts.append("\n".join((f"{how}:", *rows)))
@@ -129,7 +131,7 @@ def _overview(kind: _Kind) -> str:
 
 
 def _starred(variant: str) -> str:
-    return variant + "*" * is_usual(variant)
+    return variant + ("*" if is_usual(variant) else "")
 
 
 def _describe(kind: _Kind, variants: Sequence[_Kind]) -> None:

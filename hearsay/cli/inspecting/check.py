@@ -47,7 +47,8 @@ def check_target(
 
     ``options`` are arguments of ``hearsay.check``; ``label`` tells this target from others.
     """
-    explains, typed = context.info_name == "explain", _typed(context)
+    explains = context.info_name == "explain"
+    typed = _typed(context)
     file = history_file(target, store)
     if file is not None or not typed.keys() <= _FOR_OWN_VERDICT:
         words = [word for each in typed.values() for word in each]
@@ -138,7 +139,9 @@ def _command(verb: str | None, target: str, file: Path | None, options: Sequence
 
 def _say(judgement: Judgement, last: list[str], explain: str, label: str) -> None:
     """Print the verdict, its explanation, and then the lines in ``last``."""
-    verdicts, history, console = judgement.verdicts, judgement.history, Terminal()
+    verdicts = judgement.verdicts
+    history = judgement.history
+    console = Terminal()
     lines = (
         failure_lines(verdicts, history, explain)
         if explain
@@ -171,7 +174,9 @@ def check_several(
     """
     if sum(target in STANDARD_INPUTS for target in targets) > 1:
         raise BadInput("standard input can be read only once; give '-' once")
-    codes, results, errors = list[ExitCode](), list[object](), set[str]()
+    codes = list[ExitCode]()
+    results = list[object]()
+    errors = set[str]()
     for target in targets:
         name = name_of_file(STANDARD_INPUT) if target in STANDARD_INPUTS else target
         printed = io.StringIO()

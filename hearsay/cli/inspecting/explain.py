@@ -40,14 +40,16 @@ from hearsay.runs.verdict_file import of_verdict, read_metrics, read_verdicts, s
 def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     """Print what happened in a run and what each checker found; return the verdict's exit code."""
     run = RunStore(store).find(name)
-    record, verdict = run.read_record(), run.read_verdict()
+    record = run.read_record()
+    verdict = run.read_verdict()
     code = ExitCode.INCONCLUSIVE if verdict is None else of_verdict(verdict)
     if as_json:
         evidence = {} if verdict is None else json.loads(run.verdict.read_bytes())
         print_json(json.dumps(summary_of(run) | evidence, indent=2, ensure_ascii=False))
         return code
     journal = read_journal(run.journal)
-    history, console = history_of(journal), Terminal()
+    history = history_of(journal)
+    console = Terminal()
     console.print(f"{run.path}", style="bold")
     console.print(f"started {record.started}, git commit {record.commit or 'unknown'}", style="dim")
     console.print(_operation_table(history))
@@ -73,7 +75,9 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
 
 def summary_of(run: RunDirectory) -> dict[str, object]:
     """Return what ``--json`` says of a run, apart from the evidence for its verdict."""
-    record, verdict, journal = run.read_record(), run.read_verdict(), read_journal(run.journal)
+    record = run.read_record()
+    verdict = run.read_verdict()
+    journal = read_journal(run.journal)
     history = history_of(journal)
     metrics = {} if verdict is None else read_metrics(run.verdict)
     verdicts = {} if verdict is None else read_verdicts(run.verdict)

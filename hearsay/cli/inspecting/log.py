@@ -149,7 +149,8 @@ def _story(run: RunDirectory, within_ms: float) -> Story | None:
     if not isinstance(verdict := run.read_verdict(), Invalid):
         return None
     journal = read_journal(run.journal)
-    history, traces = history_of(journal), read_traces(run, journal)
+    history = history_of(journal)
+    traces = read_traces(run, journal)
     return story_of(
         verdict.anomalies[0], run, history, journal.events, traces, margin_ns=round(within_ms * MS)
     )
@@ -165,7 +166,8 @@ def _print(lines: Iterable[LogLine]) -> None:
 
 
 def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> None:
-    log, part = read_run_log(run), None
+    log = read_run_log(run)
+    part = None
     require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
     if wanted.around is not None:
         history = history_of(read_journal(run.journal))
@@ -184,7 +186,8 @@ def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> No
 
 
 def _show_operations(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -> None:
-    source, part = read_source(target, store), None
+    source = read_source(target, store)
+    part = None
     ops = source.history.ops
     require_known("--key", wanted.keys, (key for op in ops for key in keys_in(op.call)))
     require_known("--process", wanted.processes, (op.process for op in ops))
@@ -201,7 +204,8 @@ def _show_operations(target: str, wanted: LogSelection, store: Path, *, as_json:
         for op in shown:
             print(json.dumps(to_builtins(to_json(op))))
     elif chosen:
-        console, left_out = Terminal(), len(chosen) - len(shown)
+        console = Terminal()
+        left_out = len(chosen) - len(shown)
         if shown:
             console.print(_table(shown, frozenset() if part is None else part.ops))
         said = format_count(len(shown), "operation")
@@ -235,13 +239,15 @@ def _concerned(line: LogLine) -> set[str]:
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
     clock = clock_for(ops)
     has_nodes = any(op.node for op in ops)
-    table = Table("op", "process", *["node"] * has_nodes, "from", "to", "took ms", "call", "answer")
+    table = Table(
+        "op", "process", *(["node"] if has_nodes else []), "from", "to", "took ms", "call", "answer"
+    )
     for op in ops:
         is_open = op.completed == FOREVER
         table.add_row(
             str(op.index),
             str(op.process),
-            *[op.node] * has_nodes,
+            *([op.node] if has_nodes else []),
             clock(op.invoked),
             "?" if is_open else clock(op.completed),
             "" if is_open or clock is event_number else f"{(op.completed - op.invoked) / 1e6:.2f}",
@@ -286,7 +292,8 @@ def part_around(around: str, within_ms: float, run: RunDirectory | None, history
         if int(around) >= len(history.ops):
             raise BadOption("--around", f"the run has no operation {around}")
         op = history.op(int(around))
-        began, ended = op.invoked, op.invoked if op.completed == FOREVER else op.completed
+        began = op.invoked
+        ended = op.invoked if op.completed == FOREVER else op.completed
         return Part(
             begin=began - within_ms * MS, end=ended + within_ms * MS, ops=frozenset({op.index})
         )

@@ -167,7 +167,10 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
 
     A name counts as known if Hearsay defines it or a stored run uses it.
     """
-    workload, fault, bug, campaign = which.workload, which.fault, which.bug, which.campaign
+    workload = which.workload
+    fault = which.fault
+    bug = which.bug
+    campaign = which.campaign
     if which.system and not index.count(RunFilter(system=which.system)):
         require_known("--system", [which.system], (*SYSTEMS, *index.values("system")))
     known = names_of_workloads()
@@ -215,7 +218,8 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
         return ExitCode.VALID
     with closing(RunIndex(store)) as index:
         index.refresh()  # If the disk was full, ``prune`` updated only an index in memory.
-        left, size = index.count(), index.size()
+        left = index.count()
+        size = index.size()
         spared = Counter(run.verdict for run in index.search(which))
     freed = sum(run.size for run in deleted)
     print_text(
@@ -243,7 +247,9 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
 
 def _print_table(found: Sequence[RunSummary]) -> None:
     has_bugs = any(run.bug for run in found)
-    table = Table("run", "verdict", "system", "workload", "nodes", "faults", *["bug"] * has_bugs)
+    table = Table(
+        "run", "verdict", "system", "workload", "nodes", "faults", *(["bug"] if has_bugs else [])
+    )
     for run in found:
         table.add_row(
             run.title,
@@ -256,7 +262,13 @@ def _print_table(found: Sequence[RunSummary]) -> None:
 def _setup(run: RunSummary) -> tuple[str, ...]:
     # ``--json`` has the whole path of a user's file, and the variable even if it is the usual one.
     system = Path(run.system or BUILT_IN).name.removesuffix(":system")
-    return system, run.workload, str(run.nodes), _faults(run.faults), *[run.bug] * bool(run.bug)
+    return (
+        system,
+        run.workload,
+        str(run.nodes),
+        _faults(run.faults),
+        *([run.bug] if run.bug else []),
+    )
 
 
 def _faults(kinds: Sequence[str]) -> str:

@@ -81,7 +81,8 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
         return dict(WORKLOADS), {}
     from hearsay.planning.system_file import load_system  # noqa: PLC0415  It is slow to import.
 
-    known, loaded = {}, load_system(system)
+    known = {}
+    loaded = load_system(system)
     defaults = loaded.defaults.options
     for name, each in (workloads_of(loaded) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:

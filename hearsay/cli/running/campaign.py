@@ -254,7 +254,9 @@ class Screen:
         )
         self._task = self._bar.add_task("")
         self._conductor: Conductor | None = None
-        self._doing, self._done, self._total = "", 0, 0
+        self._doing = ""
+        self._done = 0
+        self._total = 0
         self._counts: Counter[str] = Counter()
         self._signatures: set[str] = set()
         self._printed_at = 0.0

@@ -308,7 +308,8 @@ def replay(
     from hearsay.runs.project import in_project
     from hearsay.runs.store import RunStore
 
-    arguments, first = tuple(sys.argv[1:]), RunStore(store).find(run)
+    arguments = tuple(sys.argv[1:])
+    first = RunStore(store).find(run)
     first = in_project(first, code_from(system, first), repeats=True)
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated

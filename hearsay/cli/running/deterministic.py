@@ -62,7 +62,8 @@ def replay_exactly(first: RunDirectory, store: Path) -> ExitCode:
     """Make a deterministic run again, and compare the two runs."""
     again = replay_live(first, store, read_machine(first))
     assert again.directory is not None
-    console, machine = Terminal(), read_machine(again.directory)
+    console = Terminal()
+    machine = read_machine(again.directory)
     if _is_same(first, again.directory, machine.files, console):
         said = f"The replay is identical to {first.path.name} (journal {machine.journal[:12]})."
         console.print(said, style="bold")
@@ -71,7 +72,8 @@ def replay_exactly(first: RunDirectory, store: Path) -> ExitCode:
 
 def look_inside(first: RunDirectory, store: Path, until: str, command: str) -> ExitCode:
     """Replay a deterministic run up to ``until``, keep the nodes' files, and run ``command``."""
-    console, at = Terminal(), _moment(first, store, until, has_command=bool(command))
+    console = Terminal()
+    at = _moment(first, store, until, has_command=bool(command))
     target = RunDirectory(first.path / f"until-{at / 1e9:.6f}s")
     with files.writing(target.path):
         files.remove(target.path)
@@ -79,7 +81,7 @@ def look_inside(first: RunDirectory, store: Path, until: str, command: str) -> E
     with console.status(f"replaying up to {seconds(at)}"):
         ran, read = replay_until(first, at, command, target)
     is_same = _is_same(first, target, read, console, until_ns=at)
-    identical = "; until then the replay is identical to the original" * is_same
+    identical = "; until then the replay is identical to the original" if is_same else ""
     console.print(f"Stopped at {seconds(at)}{identical}.", style="bold")
     console.print(f"files   {target.nodes}")
     output, code = ran or ("", 0)
@@ -105,7 +107,8 @@ def _moment(run: RunDirectory, store: Path, until: str, *, has_command: bool) ->
             raise BadOption("--until", "the violation has no single moment; give a time")
         return span.ended
     check_number("until", until_s := read_duration("until", until))
-    events, at = read_journal(run.journal).events, round(until_s * 1e9)
+    events = read_journal(run.journal).events
+    at = round(until_s * 1e9)
     if at > (
         end := max((event.time for event in events if not isinstance(event, Opened)), default=0)
     ):

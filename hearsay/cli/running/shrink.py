@@ -36,7 +36,9 @@ class ShrinkOptions:
 
 def shrink_run(chosen: ShrinkOptions, store: Path, system: str | None) -> ExitCode:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
-    console, runs, began = Terminal(), RunStore(store), monotonic_seconds()
+    console = Terminal()
+    runs = RunStore(store)
+    began = monotonic_seconds()
     first = runs.find(chosen.run)
     first = in_project(first, code_from(system, first), repeats=True)
     options = first.read_record().options

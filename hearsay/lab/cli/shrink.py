@@ -39,7 +39,8 @@ def shrink_simulated(
 
     Return ``None`` if ``first`` is a live run, and no similar simulated run fails like it.
     """
-    record, seconds = first.read_record(), chosen.seconds or SECONDS
+    record = first.read_record()
+    seconds = chosen.seconds or SECONDS
     spent = spent_after(seconds)
     if not can_simulate(record.options.bug):
         return None

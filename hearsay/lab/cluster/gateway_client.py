@@ -66,7 +66,8 @@ class GatewayClient:
             case ReadLog():
                 answer = await self._http.get("/log")
                 if answer.is_success:
-                    first, objects = int(answer.headers["Log-First"]), answer.json()
+                    first = int(answer.headers["Log-First"])
+                    objects = answer.json()
                     # The second half comes by ``from``, so that the checker sees both ways to read.
                     half = len(objects) // 2
                     answer = await self._http.get("/log", params={"from": first + half})

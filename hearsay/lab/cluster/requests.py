@@ -206,8 +206,11 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
     cell = f"{key}@{version}"
     return core.Txn(
         (
-            *(core.Append(cell, 0), core.Put(cell, 0)),
-            *(core.Put(key, None), core.Append(key, value), core.Append(key, version + 1)),
+            core.Append(cell, 0),
+            core.Put(cell, 0),
+            core.Put(key, None),
+            core.Append(key, value),
+            core.Append(key, version + 1),
         )
     )
 

@@ -103,7 +103,8 @@ def _last_record(file: Path) -> int:
         return len(data)
     start = end = 0
     while (payload := payload_at(data, end)) is not None:
-        start, end = end, end + HEADER_BYTES + len(payload)
+        start = end
+        end = end + HEADER_BYTES + len(payload)
     return start
 
 
@@ -291,13 +292,15 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         return {node: s.source for node, s in statuses.items() if s.source is not None}
 
     async def unsettled(self, nodes: Sequence[Node]) -> Settling:
-        names, statuses = _names(nodes), await self.control.statuses()
+        names = _names(nodes)
+        statuses = await self.control.statuses()
         if (reason := disagreement(names, statuses)) is not None:
             disconnected = disconnection(names, statuses)
             return Settling(reason=reason, disconnected=disconnected, waits=waits(names, statuses))
-        for node in nodes if self.gateway else ():
-            if (problem := await gateway_problem(node)) is not None:
-                return Settling(reason=problem, disconnected=problem)
+        if self.gateway:
+            for node in nodes:
+                if (problem := await gateway_problem(node)) is not None:
+                    return Settling(reason=problem, disconnected=problem)
         return Settling(summary=rest(statuses[names[0]]))
 
     # --- membership ------------------------------------------------------------

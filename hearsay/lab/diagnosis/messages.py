@@ -363,7 +363,8 @@ class CapturedMessages:
     def arrived(self, message: Message, now: int) -> None:
         attempt = self._asked.get((message.target, message.request))
         if attempt is not None and attempt.node == message.source and not attempt.answer:
-            attempt.answer, attempt.returned = answer_of(message), now
+            attempt.answer = answer_of(message)
+            attempt.returned = now
         letter = self._under_way.get(id(message))
         if letter is not None and letter.arrived is None:
             letter.arrived = now

@@ -163,14 +163,13 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Diagnosis:
 
 def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Diagnosis:
     """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
-    source, (index, term) = run.source(node, until), run.last_entry(node, until)
+    source = run.source(node, until)
+    (index, term) = run.last_entry(node, until)
     ahead = [p.at for p in run.life.logs.get(source, ()) if p.value[::-1] > (term, index)]
     if not ahead:
         return NOTHING
-    chosen, grown = (
-        last_change(run.life.sources[node], until),
-        last_change(run.life.logs[node], until),
-    )
+    chosen = last_change(run.life.sources[node], until)
+    grown = last_change(run.life.logs[node], until)
     since = max(ahead[0], chosen, grown)
     was_follower = {run.role(node, at) for at in (max(since, healed), until)} == {"follower"}
     if not was_follower or is_recent(since, healed, until):

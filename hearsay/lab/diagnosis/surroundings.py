@@ -150,7 +150,8 @@ class Surroundings:
 
     def _held_up(self, anomaly: Anomaly, at: int) -> Diagnosis:
         """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
-        since, leader = anomaly.since or 0, self.leader(at)
+        since = anomaly.since or 0
+        leader = self.leader(at)
         if leader and not any(f.began <= at and since < f.ended for f in self._faults):
             found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
             if found.rule:
@@ -208,7 +209,8 @@ class Surroundings:
         """Say which nodes voted for ``leader`` although their own logs were newer."""
         term = value_at(self._life.terms.get(leader, ()), at, 0)
         end, last_term = self._run.last_entry(leader, at - 1)
-        careless, times = {}, []
+        careless = {}
+        times = []
         for node in sorted(self._traces):
             for event in self._run.events(node, Voted, 0, at):
                 own_end, own_last = self._run.last_entry(node, event.at)
@@ -322,7 +324,8 @@ def wrong_entry(run: Traced, node: str, at: int) -> Diagnosis:
     no such mismatch.
     """
     for entry in run.events(node, Appended, at, at)[:1]:
-        source, index = _source_of(run, node, entry), entry.index - 1
+        source = _source_of(run, node, entry)
+        index = entry.index - 1
         sent = _appended(run, source, entry.index, entry.term)
         if not sent or sent[0].digest != entry.digest:
             continue

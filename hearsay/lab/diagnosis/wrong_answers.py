@@ -195,7 +195,8 @@ class TraceDiagnoser:
             repeated: Text with which the diagnosis begins, or "". It says that an append took
                 effect more than once because its client sent it again.
         """
-        asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
+        asked = self._answer_to(culprit)
+        own = self._entries.get(culprit.index)
         node = self._answerer(culprit)
         if not node:
             return Diagnosis(repeated)

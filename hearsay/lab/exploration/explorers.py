@@ -26,7 +26,8 @@ def as_drawn(plan: Plan) -> Plan:
 
 def with_priorities(plan: Plan) -> Plan:
     """Give messages random priorities until the faults are healed (``simulation.priorities``)."""
-    rng, healed_ns = derive(plan.options.seed, "priorities"), plan.schedule.steps[-1].at_ns
+    rng = derive(plan.options.seed, "priorities")
+    healed_ns = plan.schedule.steps[-1].at_ns
     if not healed_ns:
         return plan
     priorities = PriorityOptions(

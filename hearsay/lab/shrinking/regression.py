@@ -121,7 +121,8 @@ def store_regression(
     runs: RunStore, regression: Regression, command: str, budget: Budget, *, campaign: str = ""
 ) -> JudgedRun:
     """Store the shrunk run with its regression test, and judge it; ``command`` has shrunk it."""
-    plan, arguments = regression.plan, () if campaign else tuple(sys.argv[1:])
+    plan = regression.plan
+    arguments = () if campaign else tuple(sys.argv[1:])
     record = record_of(
         plan.options, command, arguments, 0, world=plan.world, script=plan.script, campaign=campaign
     )

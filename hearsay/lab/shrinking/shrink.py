@@ -278,9 +278,10 @@ class Shrinking:
         began = {e.fault: e for e in simulated.events if isinstance(e, FaultBegan)}
         if self.fails(simpler.with_faults(self.best, certain(faults, began))):
             return
-        for number, event in began.items() if len(faults) <= FEW_STEPS // 3 else ():
-            one = certain(simpler.faults_of(self.best), {number: event})
-            self.fails(simpler.with_faults(self.best, one))
+        if len(faults) <= FEW_STEPS // 3:
+            for number, event in began.items():
+                one = certain(simpler.faults_of(self.best), {number: event})
+                self.fails(simpler.with_faults(self.best, one))
 
     def _drop_faults(self) -> None:
         self._ddmin(simpler.faults_of, simpler.with_faults)
@@ -321,7 +322,8 @@ class Shrinking:
         """Try to drop one fault or call at a time; try each smaller plan with other seeds, too."""
 
         def shorter(plan: Plan) -> Iterator[Plan]:
-            calls, faults = simpler.calls_of(plan), simpler.faults_of(plan)
+            calls = simpler.calls_of(plan)
+            faults = simpler.faults_of(plan)
             for number in reversed(range(len(faults))):
                 yield simpler.with_faults(plan, faults[:number] + faults[number + 1 :])
             for number in reversed(range(len(calls))):
@@ -334,7 +336,8 @@ class Shrinking:
 
         This helps when steps can only be dropped together, so that dropping them singly gets stuck.
         """
-        calls, faults = simpler.calls_of(self.best), simpler.faults_of(self.best)
+        calls = simpler.calls_of(self.best)
+        faults = simpler.faults_of(self.best)
         steps: tuple[Timed | ScriptedCall, ...] = (*faults, *calls)
         for size in range(1, len(steps) - 1):
             if comb(len(steps), size) > CHOICES_MAX:

@@ -16,8 +16,17 @@ from hearsay.histories.formats.codecs.transactions import ANY_STORE
 from hearsay.histories.formats.codecs.versions import Versions
 
 _CODECS: Final[tuple[Codec, ...]] = (
-    *(ANY_STORE, Registers(), Texts(), Sets(), Counters(), Queues(), Locks(), Identifiers()),
-    *(Banks(), OffsetLogs(), Versions()),
+    ANY_STORE,
+    Registers(),
+    Texts(),
+    Sets(),
+    Counters(),
+    Queues(),
+    Locks(),
+    Identifiers(),
+    Banks(),
+    OffsetLogs(),
+    Versions(),
 )
 
 

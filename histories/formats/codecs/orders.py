@@ -105,7 +105,8 @@ class Subkeys(Snapshots):
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
-        keys, widths = KeyNames(), dict[str, int]()
+        keys = KeyNames()
+        widths = dict[str, int]()
         has_names = False
         for entry in entries:
             match entry:

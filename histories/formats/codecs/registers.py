@@ -99,8 +99,8 @@ def interpretations(
         add(answers, _holds, versions=True)
     elif not {_name(w.key, w.answer) for w in told}.isdisjoint(_name(*r[1:]) for r in reads):
         add(answers, lambda _read, _sent: True, versions=False)
-    else:
-        for place in places if told else ():
+    elif told:
+        for place in places:
             if joined := dict(_joined(told, reads, place)):
                 add(joined, _holds, versions=True)
     return [each for _, each in sorted(found, key=lambda pair: pair[0])]

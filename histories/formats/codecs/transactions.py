@@ -82,7 +82,8 @@ class Transactions:
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         store, given = _split(asked)
         if answered is None or answered.type != "ok":
-            steps, outcome = self._steps(given, asked), outcome_without_answer(answered)
+            steps = self._steps(given, asked)
+            outcome = outcome_without_answer(answered)
             txn = self._txn(store, steps, asked)
             if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
                 # Each write may have had no effect, even if the others were committed.
@@ -100,7 +101,7 @@ class Transactions:
                 yield from (Exchange(txn, Failed("answered false")), REFUSED)
             elif writes or not txn.micro:
                 yield Exchange(Txn(txn.key, writes), Ok())
-                yield from [UNTOLD_READS] * (writes != txn.micro)
+                yield from ([UNTOLD_READS] if writes != txn.micro else [])
             else:
                 yield Exchange(txn, Indeterminate("the answer does not say what was read"))
             return

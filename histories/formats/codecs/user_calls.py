@@ -161,7 +161,8 @@ class UserCalls:
         return fields | _spread(value, [f for f in missing if not f.kw_only] or missing), True
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
-        kind, frozen = self._kinds[f], freeze_data(fields)
+        kind = self._kinds[f]
+        frozen = freeze_data(fields)
         return StoredCall(f, frozen) if kind is None else build_call(kind, frozen)
 
 

@@ -140,7 +140,8 @@ def _translated(text: str) -> str:
         token = _TOKEN.match(text, at)
         if token is None:
             raise ValueError(text[at:])
-        at, kind = token.end(), token.lastgroup
+        at = token.end()
+        kind = token.lastgroup
         if kind in ("blank", "tag"):
             continue
         if kind == "close":
@@ -246,7 +247,9 @@ def spans(text: str) -> Iterator[Span]:
             if text[at] == '"':
                 return  # The string may continue in the next piece of the file.
             raise Fault(f"{text[at : at + 20]!r} is not allowed here", at)
-        begin, at, kind = at, token.end(), token.lastgroup
+        begin = at
+        at = token.end()
+        kind = token.lastgroup
         if kind in ("blank", "tag"):
             continue
         if kind == "close":

@@ -174,9 +174,10 @@ class DurableCopy:
     def _changed(self, file: int) -> Iterator[int]:
         """Yield the offsets of the sectors in which ``file`` differs from the copy."""
         for offset, new, old in inodes.chunks(file, self._copy, os.fstat(file).st_size):
-            for at in range(0, len(new), SECTOR) if new != old else ():
-                if new[at : at + SECTOR] != old[at : at + SECTOR]:
-                    yield offset + at
+            if new != old:
+                for at in range(0, len(new), SECTOR):
+                    if new[at : at + SECTOR] != old[at : at + SECTOR]:
+                        yield offset + at
 
 
 def _is_always_synced(file: int) -> bool:

@@ -109,7 +109,8 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
 def write_at(file: int, data: bytes, offset: int) -> None:
     while data:
         written = os.pwrite(file, data, offset)
-        data, offset = data[written:], offset + written
+        data = data[written:]
+        offset = offset + written
 
 
 def _extents(one: int, other: int, size: int) -> Iterator[tuple[int, int]]:

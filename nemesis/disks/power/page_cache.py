@@ -80,7 +80,8 @@ class PageCache:
         for inode, marks in (self._at_rest or {}).items():
             if marks != self._marks(inode):
                 self._copies.pop(inode).close()
-        self._at_rest, self._uncopied = None, {}
+        self._at_rest = None
+        self._uncopied = {}
         self.serve(now)
         if self._entries is not None:
             self._entries.wake()
@@ -243,7 +244,8 @@ class PageCache:
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
         """Yield each chosen file once, and whether it has a name elsewhere, too."""
-        found, names = walk(self._directory), defaultdict(list)
+        found = walk(self._directory)
+        names = defaultdict(list)
         for path in sorted(found):
             if stat.S_ISREG(found[path].st_mode):
                 names[inode_of(found[path])].append(path)
@@ -283,7 +285,7 @@ class PageCache:
     def _list(self, paths: Sequence[Path]) -> str:
         prefix = f"{self._directory}/"
         named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_NAMED_MAX])
-        return named + f" and {len(paths) - _NAMED_MAX:,} more" * (len(paths) > _NAMED_MAX)
+        return named + (f" and {len(paths) - _NAMED_MAX:,} more" if len(paths) > _NAMED_MAX else "")
 
 
 # --------------------------------------------------------------------------------------
@@ -356,7 +358,9 @@ class DurableEntries:
             The paths that changed; and for each file that was made anew, the one that it replaces.
         """
         wanted = dict(self._tree(self._root, self._pin(self._root), ()))
-        undone, present, originals = set(), {}, {}
+        undone = set()
+        present = {}
+        originals = {}
         for path, status in reversed(walk(self._root).items()):
             is_file = not stat.S_ISDIR(status.st_mode)
             if self._stays(status, wanted.get(path)) or (is_file and not is_chosen(path)):

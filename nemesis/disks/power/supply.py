@@ -43,11 +43,13 @@ _LINKS: Final = ("link", "linkat")
 _TRAPS: Final = (
     *traps_of((*SYNCS, *WRITES, *RENAMES, *_LINKS, "truncate", "ftruncate", "fallocate")),
     *traps_of(("openat2", "creat", "io_submit", "io_uring_setup")),
-    *(Trap("open").when(1, _TO_WRITE), Trap("openat").when(2, _TO_WRITE)),
+    Trap("open").when(1, _TO_WRITE),
+    Trap("openat").when(2, _TO_WRITE),
 )
 _PAST_THE_CACHE: Final = (
     Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
-    *(Trap("open").when(1, os.O_DIRECT), Trap("openat").when(2, os.O_DIRECT)),
+    Trap("open").when(1, os.O_DIRECT),
+    Trap("openat").when(2, os.O_DIRECT),
     Trap("fcntl").when(1, fcntl.F_SETFL).when(2, os.O_DIRECT),
     Trap("fadvise64").when(3, os.POSIX_FADV_DONTNEED),
 )
@@ -155,7 +157,8 @@ class PowerSupply:
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
             if not self._does_without_io_uring:  # If it asks again, it has survived the refusal.
-                call.side_effect, self._does_without_io_uring = Interference(_NO_IO_URING), True
+                call.side_effect = Interference(_NO_IO_URING)
+                self._does_without_io_uring = True
             return Answer(errno.ENOSYS)
         if call.name in WRITES and not (self._follows_writes or call.asks_for_sync):
             return None
@@ -203,7 +206,8 @@ class PowerSupply:
                     cache.change(inode_of(status), DurableCopy.skip_nothing)
 
     def _note_sync(self, call: SystemCall) -> None:
-        cache, synced = self._cache, self._synced_by(call)
+        cache = self._cache
+        synced = self._synced_by(call)
         # Linux reports a failure through every descriptor of the file, but we did so only once.
         if self._untold and (call.process(), call.descriptor) in self._untold:
             for inode in synced:

@@ -232,7 +232,8 @@ class Router(LinkLayer):
     def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
         for gate in gates:
             gate.impose(condition)
-        flights, self._flights = sorted(self._flights), []
+        flights = sorted(self._flights)
+        self._flights = []
         for flight in flights:
             if flight.gate is not None and flight.gate.cut:
                 flight.gate.counts.dropped += 1
@@ -262,7 +263,7 @@ def _bad(problem: str, line: bytes) -> BadMessage:
 def quote(text: bytes) -> str:
     """Return the beginning of what a node has printed, for an error message."""
     shown = text[:_QUOTED_MAX].decode(errors="replace").strip() or "an empty line"
-    return shown + " ..." * (len(text) > _QUOTED_MAX)
+    return shown + (" ..." if len(text) > _QUOTED_MAX else "")
 
 
 # --------------------------------------------------------------------------------------
@@ -292,7 +293,8 @@ STALE_ANSWERS_MAX: Final = 3
 
 def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
     """Execute one request on ``values``, and return the body of the answer."""
-    kind, key = body["type"], key_of(body)
+    kind = body["type"]
+    key = key_of(body)
     is_new = key not in values
     match kind:
         case "read" if not is_new:

@@ -82,7 +82,8 @@ class Station:
         (stdin, sink), (source, stdout) = os.pipe(), os.pipe()
         self._process = process
         self._stream = LineStream(source, sink, self._hear, self._hang_up)
-        self._greeter, self._answered = self._router.add_client(lambda _: False), 0
+        self._greeter = self._router.add_client(lambda _: False)
+        self._answered = 0
         self._greet()
         self._deadline = self._loop.call_later(self._greeting_max_s, self._give_up)
         try:
@@ -139,7 +140,8 @@ class Station:
         """Go on after an answer to a greeting; raise ``BadMessage`` if it is the wrong one."""
         if self._answered == len(self._greetings):
             return
-        asked, number = self._greetings[self._answered]["type"], self._answered + 1
+        asked = self._greetings[self._answered]["type"]
+        number = self._answered + 1
         answer: dict[str, Any] = {}
         with suppress(ValueError):
             answer = message.fields
@@ -275,8 +277,10 @@ class LineStream:
         self, source: int, sink: int, on_line: Callable[[bytes], None], on_end: Callable[[], None]
     ) -> None:
         self._loop = asyncio.get_running_loop()
-        self._source, self._sink = source, sink
-        self._on_line, self._on_end = on_line, on_end
+        self._source = source
+        self._sink = sink
+        self._on_line = on_line
+        self._on_end = on_end
         self._unfinished = bytearray()
         self._unsent = bytearray()
         self._is_open = True

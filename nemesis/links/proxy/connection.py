@@ -144,7 +144,8 @@ class _Pipe:
         if gate.is_plain:
             self._pass_on(data, 0.0)
             return
-        hold_s, ends = gate.hold_s(len(data), self._loop.time()), gate.pieces(len(data))
+        hold_s = gate.hold_s(len(data), self._loop.time())
+        ends = gate.pieces(len(data))
         gate.counts.bytes_delayed += len(data) if hold_s else 0
         for number, (start, end) in enumerate(pairwise((0, *ends))):
             self._pass_on(data[start:end], hold_s + number * gate.split_s)

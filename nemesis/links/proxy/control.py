@@ -95,9 +95,10 @@ class ProxyLayer(LinkLayer):
                         lines = has_lines and link.source != CLIENTS
                         proxy = Proxy(gate, back, listens=listens, has_lines=lines)
                         self._proxies[link, service] = proxy
-            for node in self._nodes if opener is not None else ():
-                for service in services:
-                    self._share(node, service, rng)
+            if opener is not None:
+                for node in self._nodes:
+                    for service in services:
+                        self._share(node, service, rng)
         except BaseException:  # After any error: no listener may outlive a failed start.
             self.close()
             raise

@@ -289,7 +289,8 @@ class Hop:
         """Apply and acknowledge a peer's settings; return those to pass on to the other peer."""
         first = frame.settings.get(SettingsFrame.INITIAL_WINDOW_SIZE)
         if first is not None:
-            change, self.initial_window = first - self.initial_window, first
+            change = first - self.initial_window
+            self.initial_window = first
             for flow in tuple(self.flows.values()):
                 flow.widen(change)
         self.say(SettingsFrame(flags=("ACK",)))
@@ -324,7 +325,8 @@ class Hop:
         frame: Frame = HeadersFrame(stream, first, flags=_ending(end))
         while rest:
             self.say(frame)
-            frame, rest = ContinuationFrame(stream, rest[:FRAME_MAX]), rest[FRAME_MAX:]
+            frame = ContinuationFrame(stream, rest[:FRAME_MAX])
+            rest = rest[FRAME_MAX:]
         frame.flags.add("END_HEADERS")
         self.say(frame)
 

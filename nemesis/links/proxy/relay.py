@@ -252,7 +252,8 @@ class ConnectionRelay:
         self._end_request(frame.stream_id, call, end)
 
     def _open(self, stream: int, method: str) -> _Call:
-        reply, inflow = Outflow(self._client, stream), Inflow(self._client, stream)
+        reply = Outflow(self._client, stream)
+        inflow = Inflow(self._client, stream)
         call = self._calls[stream] = _Call(reply, inflow)
         fate = self._request_fate(method)
         call.reply_lost = RpcFaultKind.DROP_REPLY in fate.kinds

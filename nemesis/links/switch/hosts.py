@@ -83,7 +83,9 @@ class Hosts:
         self.links = Switch({end: self._connect(end) for end in (*nodes, CLIENTS)}, rng)
 
     def _connect(self, end: str) -> Port:
-        host, address, cable = self._hosts[end], self._addresses[end], f"to-{end}"
+        host = self._hosts[end]
+        address = self._addresses[end]
+        cable = f"to-{end}"
         with on(self._hosts[HARNESS]):
             isolation.add_cable(cable, _INTERFACE, host.network)
             isolation.bring_up(cable)
@@ -276,7 +278,9 @@ class Switch(LinkLayer):
             self._read(end, _BACKLOG_MAX)
 
     def _read(self, end: str, frames_max: int) -> None:
-        receive, take, now = self._sockets[end].recv, self._fabric.take, self._loop.time()
+        receive = self._sockets[end].recv
+        take = self._fabric.take
+        now = self._loop.time()
         for _ in range(frames_max):
             try:
                 frame = receive(_FRAME_MAX)

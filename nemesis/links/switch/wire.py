@@ -102,7 +102,8 @@ class Wire:
             return
         if not self.gate.may_hold:
             self.release(float("inf"))
-        lost, self._lost = self._lost, {}
+        lost = self._lost
+        self._lost = {}
         for packet in lost.values():
             self._pass(packet, now)
 
@@ -444,7 +445,9 @@ def reset_for(segment: Packet) -> bytes:
         sequence, acknowledged, flags = segment.acknowledged, 0, RST
     else:
         used = segment.length + bool(segment.flags & SYN)
-        sequence, acknowledged, flags = 0, (segment.sequence + used) % _SEQUENCES, RST | ACK
+        sequence = 0
+        acknowledged = (segment.sequence + used) % _SEQUENCES
+        flags = RST | ACK
     header = _TCP.pack(*reversed(segment.ports), sequence, acknowledged, 5 << 4, flags) + bytes(6)
     return _forge(segment, TCP, header, is_answer=True)
 
@@ -460,7 +463,8 @@ def split(segment: Packet, ends: Sequence[int] = ()) -> Iterator[Packet]:
 
     With ``ends``, the data is also split at each of these offsets, and stops at the last.
     """
-    data_at, length = len(segment.frame) - segment.length, ends[-1] if ends else segment.length
+    data_at = len(segment.frame) - segment.length
+    length = ends[-1] if ends else segment.length
     header = bytearray(segment.frame[_transport_at(segment) : data_at])
     header[16:18] = bytes(2)
     borders = sorted({*range(0, length, PIECE_MAX), *ends, length})

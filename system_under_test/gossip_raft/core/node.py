@@ -251,9 +251,12 @@ class Node:
             persist = state.take_persist()
         if not (outbox.decided or outbox.sends or persist or state.commit > self._handed_over):
             return Ready(wake_at)
-        decided, outbox.decided = tuple(outbox.decided), []
-        sends, outbox.sends = outbox.sends, []
-        sent_claims, outbox.sent_claims = outbox.sent_claims, []
+        decided = tuple(outbox.decided)
+        outbox.decided = []
+        sends = outbox.sends
+        outbox.sends = []
+        sent_claims = outbox.sent_claims
+        outbox.sent_claims = []
         messages = self._sealed(sends, sent_claims) if sends else ()
         committed: tuple[Entry, ...] = ()
         if state.commit > self._handed_over:

@@ -22,7 +22,8 @@ def monotonic_now() -> Nanos:
 
 async def pause(duration: Nanos) -> None:
     """Wait for ``duration`` nanoseconds."""
-    clock, over = MonotonicClock(), asyncio.Event()
+    clock = MonotonicClock()
+    over = asyncio.Event()
     clock.wake_at(Nanos(clock.now() + duration), over.set)
     try:
         await over.wait()

@@ -175,7 +175,8 @@ class WrongClock:
 
         The clock returns to its original rate, but keeps the time that it has gained or lost.
         """
-        self._offset, self._since = self.show(true), true
+        self._offset = self.show(true)
+        self._since = true
         self._conditions.clear()
         self._ahead.clear()
         self._set_rate()

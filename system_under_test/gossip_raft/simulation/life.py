@@ -102,7 +102,8 @@ class Life:
 
     def resume(self) -> None:
         self.paused = False
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         self.rng.shuffle(waiting)
         for act, argument in waiting:
             act(argument)

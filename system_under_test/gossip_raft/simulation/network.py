@@ -361,7 +361,8 @@ class SimulatedNetwork:
             self._resume(route, route.clear())
             route.watch(False)
         self._unanswered.clear()
-        before, self._healed = self._healed, self._counted(self._links)
+        before = self._healed
+        self._healed = self._counted(self._links)
         return summary(_since(before, self._healed))
 
     def forget(self, client: str) -> None:
@@ -507,7 +508,8 @@ class Priorities:
         self._usual = [(link, link.base) for links in ranked for link in links]
         self._set_delays()
         for _ in range(options.changes):
-            time, links = rng.randrange(options.until_ns), rng.choice(ranked)
+            time = rng.randrange(options.until_ns)
+            links = rng.choice(ranked)
             scheduler.at(time, self._demote, links)
         scheduler.at(options.until_ns, self._lift)
 

@@ -257,7 +257,8 @@ class SimulatedDisk:
 
     def lose(self, *, unnoticed: bool = False) -> None:
         """Delete everything. If ``unnoticed`` is true, the node cannot tell that it lost data."""
-        self._records, self._snapshot = [], None
+        self._records = []
+        self._snapshot = None
         self._is_lost = not unnoticed
 
     def tear(self) -> None:

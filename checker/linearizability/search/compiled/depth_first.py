@@ -166,7 +166,8 @@ class DepthFirst:
         The proof names the earliest completion that no configuration got past.
         """
         tried, operations = self._tried, self._operations
-        rows, latest = int(tried.scalars[POOL]), tried.scalars[DEADLINE]
+        rows = int(tried.scalars[POOL])
+        latest = tried.scalars[DEADLINE]
         ends = tried.pool[:rows][tried.deadline[:rows] == latest, _STATE]
         answered = np.flatnonzero(operations.completed != FOREVER)
         row = int(answered[self._guess.ended == latest][0])
@@ -232,7 +233,8 @@ def _place(tried: Tried, row: Int64s) -> int:
     last = tried.places.size - 1
     at = key & last
     while tried.places[at]:
-        known, word = tried.places[at] - 1, 0
+        known = tried.places[at] - 1
+        word = 0
         while word < row.size and tried.pool[known, word] == row[word]:
             word += 1
         if word == row.size:
@@ -254,7 +256,8 @@ def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) ->
 
     Start from the configuration ``tried.pool[at]``, and write the result to ``tried.scratch``.
     """
-    row, before = tried.pool[at], np.int64(guess.after[op])
+    row = tried.pool[at]
+    before = np.int64(guess.after[op])
     if guess.observer[op] or _is_done(guess, row, op):
         return False
     if before >= 0 and not _is_done(guess, row, before):

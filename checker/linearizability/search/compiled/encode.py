@@ -160,7 +160,10 @@ def encode(
         states = list(numbers)
         bound = len(numbers)
     elif known is not None:
-        mode, initial, pairs, states = TABLE, known.initial, known.pairs, known.states
+        mode = TABLE
+        initial = known.initial
+        pairs = known.pairs
+        states = known.states
     else:
         mode, initial = TABLE, 0
         pairs = [(ANY, ASK)] * len(examples)
@@ -348,11 +351,12 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
     steps: list[tuple[int, int]] = []
     for after, text in enumerate(texts):  # The list grows during the loop.
         for size in sizes:
-            for kind in pieces.get(text[-size:], ()) if size <= len(text) else ():
-                before = numbers.setdefault(text[:-size], len(texts))
-                if before == len(texts):
-                    texts.append(text[:-size])
-                steps.append((before * len(examples) + kind, after))
+            if size <= len(text):
+                for kind in pieces.get(text[-size:], ()):
+                    before = numbers.setdefault(text[:-size], len(texts))
+                    if before == len(texts):
+                        texts.append(text[:-size])
+                    steps.append((before * len(examples) + kind, after))
     lost = len(texts)
     pairs = []
     for op in examples:

@@ -321,7 +321,10 @@ class _Run:
         A dead end proves nothing if configurations were dropped on the way. The search then retries
         from a recent checkpoint with a wider beam, and as a last resort calls ``_thoroughly``.
         """
-        width, attempts, farthest, apart = _FIRST_WIDTH, 0, 0, _EVENTS_BETWEEN
+        width = _FIRST_WIDTH
+        attempts = 0
+        farthest = 0
+        apart = _EVENTS_BETWEEN
         while True:
             event = int(self._memory.scalars[EVENT])
             status = self._advance(width, until=(event // apart + 1) * apart)
@@ -415,7 +418,8 @@ class _Run:
             if scalars[EXPLORED] > self.work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
             if self.rival is not None and (status == PAUSED or self._lead >= _LEAD_MAX):
-                guessed, self._lead = self.rival.answer_within(self._lead), 0
+                guessed = self.rival.answer_within(self._lead)
+                self._lead = 0
                 if guessed is not None:
                     raise _Won(guessed)
             if self._budget.deadline():

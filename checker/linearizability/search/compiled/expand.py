@@ -281,7 +281,8 @@ def _expand_lanes(
         op = window.lane_op[lane]
         if op < 0:
             continue
-        place, shift = 1 + 2 * words + (lane >> 2), np.int64(16 * (lane & 3))
+        place = 1 + 2 * words + (lane >> 2)
+        shift = np.int64(16 * (lane & 3))
         used = memory.pool[at, place] >> shift & 0x7FFF
         before = np.int64(problem.after[op])
         if used >= window.lane_count[lane] or (

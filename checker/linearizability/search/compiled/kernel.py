@@ -88,7 +88,8 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
         window.lane_count[slot] += 1
         return
     window.slot_op[slot] = op
-    word, bit = slot >> 6, bit_of(slot)
+    word = slot >> 6
+    bit = bit_of(slot)
     if problem.after[op] >= 0:
         window.masks[TIED, word] |= bit
     if problem.observer[op]:
@@ -141,7 +142,8 @@ def _close(problem: Problem, window: Window, op: int) -> None:
     """Remove a completed op from ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
     window.slot_op[slot] = -1
-    word, keep = slot >> 6, ~bit_of(slot)
+    word = slot >> 6
+    keep = ~bit_of(slot)
     for row in range(window.masks.shape[0]):
         window.masks[row, word] &= keep
     for other in range(window.slot_op.size):
@@ -176,7 +178,8 @@ def _invoke(
     _open(mode, problem, window, op)
     if not observer:
         return FINISHED
-    place, bit = 1 + words + (slot >> 6), bit_of(slot)
+    place = 1 + words + (slot >> 6)
+    bit = bit_of(slot)
     for at in range(scalars[ROWS]):
         memory.frontier[at, place] |= bit
         if problem.after[op] >= 0 and not is_ready(problem, window, slot, memory.frontier[at]):
@@ -310,7 +313,8 @@ def _strike_out(problem: Problem, memory: Memory, op: int) -> None:
 
     Distinct configurations stay distinct, so there are no duplicates to remove.
     """
-    place, keep = 1 + (problem.slot[op] >> 6), ~bit_of(problem.slot[op])
+    place = 1 + (problem.slot[op] >> 6)
+    keep = ~bit_of(problem.slot[op])
     for at in range(memory.scalars[ROWS]):
         memory.frontier[at, place] &= keep
 

@@ -197,7 +197,8 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     # An indeterminate op is left out if it is invoked too late for any op to notice its effect.
     useful = (returned_at != _NEVER) | (invoked_at < until)
     if not useful.all():
-        rows, part = rows[useful], part.only(np.flatnonzero(useful))
+        rows = rows[useful]
+        part = part.only(np.flatnonzero(useful))
         invoked_at, returned_at = _events(part)
         until = _matters_until(part, invoked_at, returned_at)
     return _assembled(part, rows, invoked_at, returned_at, until, look_ahead)
@@ -380,7 +381,8 @@ def _groups(
     current: dict[int, int] = {}
     groups: list[list[int]] = []
     for op in np.flatnonzero(certain == 0).tolist():
-        alike, is_tied = int(kind[op]), after[op] >= 0
+        alike = int(kind[op])
+        is_tied = after[op] >= 0
         mine = current.get(alike)
         if is_tied or mine is None or len(groups[mine]) == LANE_MEMBERS_MAX:
             mine = len(groups)
@@ -419,7 +421,7 @@ def _allocated(
     sizes = np.zeros(2, dtype=np.int32)
     ends = np.argsort(expiry, kind="stable")
     count = _allocate(
-        *(base, certain, group, expiry, ends, used), *(event_type, event_op, slot, lane_of, sizes)
+        base, certain, group, expiry, ends, used, event_type, event_op, slot, lane_of, sizes
     )
     return event_type[:count], event_op[:count], slot, sizes
 

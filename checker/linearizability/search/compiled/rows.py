@@ -157,7 +157,8 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
     for lane in range(slack.size):
         slack[lane] = 0
     for lane in range(slack.size):
-        place, shift = 1 + 2 * words + (lane >> 2), np.int64(LANE_BITS * (lane & 3))
+        place = 1 + 2 * words + (lane >> 2)
+        shift = np.int64(LANE_BITS * (lane & 3))
         more = (better[place] >> shift & 0x7FFF) - (worse[place] >> shift & 0x7FFF)
         writer = window.lane_writer[lane]
         if more > 0 and writer < 0:

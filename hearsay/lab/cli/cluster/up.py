@@ -78,7 +78,8 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     """
     require_linux()
     with writing(data), as_command_errors():
-        known, node = known_cluster(configuration, data), NodeId(name)
+        known = known_cluster(configuration, data)
+        node = NodeId(name)
         known.node_config(node)
         if node not in known.first_members:
             raise BadInput(f'{known.file}: "members" lacks {node}; add it there, or name a member')
@@ -120,7 +121,8 @@ def _write(chosen: Configuration) -> None:
 
 
 def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
-    nodes, has_gateway = known.first_members, known.gateway is not None
+    nodes = known.first_members
+    has_gateway = known.gateway is not None
     if _is_new(nodes, data, rebuild=rebuild):
         Terminal().print("The cluster is new and empty.")
     return asyncio.run(_serve(known, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))

@@ -91,7 +91,9 @@ class Gossip:
         Return an (old, new) pair for each record that changed. A leader's record is included even
         if it is unchanged, as both old and new, whenever the leader's heartbeat count has grown.
         """
-        state, records, source = self._state, self.records, NodeId(message.source)
+        state = self._state
+        records = self.records
+        source = NodeId(message.source)
         self._heard[source] = state.now
         self.suspicion.note(source)
         changed: list[tuple[GossipRecord | None, GossipRecord]] = []
@@ -357,7 +359,8 @@ class Gossip:
         return None if best is None else best.node
 
     def _meet_peers(self) -> None:
-        before, self.peers = self.peers, frozenset(self._state.peers)
+        before = self.peers
+        self.peers = frozenset(self._state.peers)
         for joined in self.peers - before:
             # A new member may reuse the name of one that left, with counters that start over.
             self._forget_record(joined)
@@ -432,10 +435,12 @@ class SharedMap:
         self, peer: NodeId, own: GossipRecord, members: Iterable[NodeId]
     ) -> tuple[GossipRecord, ...]:
         """Return our own gossip record, plus each member's record that ``peer`` may lack."""
-        has, records = self._has.get(peer, NOTHING), self._records
+        has = self._has.get(peer, NOTHING)
+        records = self._records
         news = [own]
         for node in members:
-            record, known = records.get(node), has.get(node)
+            record = records.get(node)
+            known = has.get(node)
             if record is None or record is known or node == peer:
                 continue
             version = (record.incarnation, record.counter)

@@ -156,7 +156,8 @@ class Elections:
     def _count(self) -> None:
         """Count the votes. A majority turns a pre-vote into an election, or makes us the leader."""
         state = self._state
-        votes, voters = state.counted(self._votes), len(state.membership.voters)
+        votes = state.counted(self._votes)
+        voters = len(state.membership.voters)
         if not state.rules.wins_election(votes, voters):
             return
         if state.role is Role.PRE_CANDIDATE:

@@ -35,7 +35,8 @@ class Lease:
 
         The reply is ignored unless we sent the heartbeat as leader of the current term.
         """
-        peer, sent = NodeId(message.source), self._gossip.sent_at(message.request)
+        peer = NodeId(message.source)
+        sent = self._gossip.sent_at(message.request)
         if sent is not None:
             self._promised[peer] = max(self._promised.get(peer, sent), sent)
 
@@ -55,7 +56,8 @@ class Lease:
         at = rules.lease_is_judged_at(state.now, state.ticked)
         length = rules.lease_length(config.election_timeout_min_ns, config.clock_drift_max_ppm)
         bound = [peer for peer, start in self._promised.items() if at < start + length]
-        count, voters = state.counted((*bound, state.id)), len(state.membership.voters)
+        count = state.counted((*bound, state.id))
+        voters = len(state.membership.voters)
         return not self._given_up and rules.confirms_leadership(count, voters)
 
     def _end(self) -> None:

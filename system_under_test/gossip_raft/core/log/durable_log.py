@@ -192,7 +192,8 @@ class _Replay:
             )
         if isinstance(record, Sealed):
             return None
-        base, last = self.base.index, self.base.index + len(self.log)
+        base = self.base.index
+        last = self.base.index + len(self.log)
         if record.truncate_from is not None:
             if not base < record.truncate_from <= last + 1:
                 return (

@@ -94,7 +94,8 @@ def decode_image(data: bytes) -> Image:
 
 
 def _answer(answer: SessionAnswer) -> list[Any]:
-    position, results = answer.position, [_result(result) for result in answer.results]
+    position = answer.position
+    results = [_result(result) for result in answer.results]
     return [answer.sequence, position.term, position.index, results]
 
 

@@ -69,7 +69,8 @@ class Recovery:
         This happens only if ``peer`` is the current leader and has committed an entry of its own
         term, and all peers know our new incarnation.
         """
-        state, record = self._state, self._gossip.records.get(peer)
+        state = self._state
+        record = self._gossip.records.get(peer)
         if self._target is not None or not self._all_know_us:
             return
         if (

@@ -192,8 +192,10 @@ class Puller:
             wait = Nanos(0)
             body = self._transfer.next_pull(config.snapshot_chunk_bytes)
         elif self._is_ahead(source):
-            wait, patience = Nanos(0), self._patience(source)
-        request, now = state.outbox.ask(source, body), state.now
+            wait = Nanos(0)
+            patience = self._patience(source)
+        request = state.outbox.ask(source, body)
+        now = state.now
         deadline = Nanos(now + wait + self._timeout)
         if repeated is not None:
             deadline = repeated.deadline
@@ -265,7 +267,8 @@ class Puller:
             state.truncate(keep)
 
     def on_too_old(self, message: Message, too_old: PullTooOld) -> None:
-        state, source = self._state, NodeId(message.source)
+        state = self._state
+        source = NodeId(message.source)
         if not self._take_answer(message):
             return
         if state.rules.installs_snapshot(too_old.snapshot, state.committed_known):
@@ -274,7 +277,8 @@ class Puller:
             self._deny(source)  # The source has nothing that we lack.
 
     def on_snapshot_chunk(self, message: Message, chunk: SnapshotChunk) -> None:
-        state, source = self._state, NodeId(message.source)
+        state = self._state
+        source = NodeId(message.source)
         is_awaited = self._take_answer(message)
         if not self._may_pull or not (is_awaited or self._transfer.meets(chunk)):
             return

@@ -106,7 +106,8 @@ def choose_within_limits(
     3. The best source with room: fewest hops from the leader, then nearest, then fewest children.
     4. The leader, although it has no room.
     """
-    leader, current = chains.leader, chains.sources.get(own)
+    leader = chains.leader
+    current = chains.sources.get(own)
     if chains.has_room(leader, own):
         return leader
     place = chains.place(own)
@@ -116,11 +117,13 @@ def choose_within_limits(
     if current is not None and place is not None and current in records:
         stays = records[current].last >= last
     if current is not None and stays:
-        chosen, to_beat = current, distances.get(current)
+        chosen = current
+        to_beat = distances.get(current)
         much_nearer = chains.rules.is_much_nearer
         usable = [r for r in usable if much_nearer(distances.get(r.node), to_beat)]
     for record in usable:
-        node, at = record.node, chains.place(record.node)
+        node = record.node
+        at = chains.place(record.node)
         if at is None or node == leader or chains.passes(node, own):
             continue
         if not chains.rules.may_chain_at(at + 1, chains.depth_max):

@@ -67,7 +67,8 @@ class Reads:
         state.when_leadership_ends.append(self._abandon)
 
     def on_read(self, message: Message, read: ReadKeys) -> None:
-        state, refusal = self._state, self._admission.refuses(read)
+        state = self._state
+        refusal = self._admission.refuses(read)
         if refusal is not None:
             state.outbox.answer(message.source, message.request, refusal)
         elif state.rules.reads_applied_state(read.consistency):
@@ -78,7 +79,8 @@ class Reads:
         elif (refusal := self._admission.refuses_read(len(self.waiting))) is not None:
             state.outbox.answer(message.source, message.request, refusal)
         else:
-            after, deadline = state.outbox.next_request, deadline_of(read, state.now)
+            after = state.outbox.next_request
+            deadline = deadline_of(read, state.now)
             waiting = WaitingRead(message.source, message.request, read, after, deadline)
             self.waiting.append(waiting)
 
