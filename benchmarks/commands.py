@@ -28,7 +28,7 @@ from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.switch import NODES, DirectEtcd
 from benchmarks.transactions import SKEWED_TXNS, skewed
 from hearsay import Call, History, Node
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of

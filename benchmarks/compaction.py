@@ -41,11 +41,8 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     NodeSpec,
     Started,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
-    Administrator,
-    Connections,
-    GrpcClient,
-)
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 
 CLUSTER: Final = "compaction"

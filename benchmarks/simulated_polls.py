@@ -18,7 +18,7 @@ from hearsay.histories.cluster.poll import (
     StatusPoll,
     difference,
 )
-from hearsay.system_under_test.gossip_raft.core.log.log import entry_digest, image_digest
+from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, image_digest
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.types import Entry
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster

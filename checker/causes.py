@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 
 
 class Cause(Enum):

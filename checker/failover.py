@@ -11,8 +11,9 @@ from msgspec import UNSET, Struct
 from hearsay.base.names import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.cluster.connectivity import deposes
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
-from hearsay.histories.cluster.fault_effects import Effect, deposes, effects_of
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.quantities import format_count
 
 LONG_NS: Final = 10 * SECOND

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Checker, Inconsistent, Model, State, object_of
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.model import Inconsistent, Model, State, object_of
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields

@@ -113,9 +113,6 @@ def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
     )
 
 
-# --------------------------------------------------------------------------------------
-# Show why a history has less availability than was required.
-
 EXAMPLES_MAX: Final = 3
 
 

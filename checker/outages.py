@@ -15,9 +15,10 @@ from typing import Final, NamedTuple
 from msgspec import UNSET, Struct
 
 from hearsay.checker.answers import STRIKING_NS
-from hearsay.checker.availability import DOING_MAX, SOURCE, spans_of
+from hearsay.checker.availability import SOURCE
 from hearsay.checker.causes import Cause
 from hearsay.checker.failover import FailoverAttempt, attempts_of
+from hearsay.checker.fault_timeline import DOING_MAX, spans_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import (

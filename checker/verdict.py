@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
-from typing import Any, Final, NamedTuple, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias, assert_never
 
 from msgspec import UNSET
 
 from hearsay.checker.causes import Cause, by_severity
 from hearsay.checker.two_logs import TwoLogs
-from hearsay.histories.call import Call
-from hearsay.histories.notation import describe_call
 from hearsay.histories.quantities import counted_phrase
 
 
@@ -372,66 +370,3 @@ def _merged(observed: Sequence[Observations]) -> Observations:
         left_out=tuple(left_out.items()),
         allowed=tuple(flaw for each in observed for flaw in each.allowed),
     )
-
-
-# --------------------------------------------------------------------------------------
-# Signatures: what is the same in all failures that show one symptom.
-#
-# Campaigns group by them, known failures name them, and shrinking keeps them.
-
-
-class Signature(NamedTuple):
-    """A checker's name, with the ``kind`` and the ``symptom`` of one of its anomalies.
-
-    It is written "CHECKER: KIND: SYMPTOM", or "CHECKER: KIND" if the kind says it all.
-    """
-
-    checker: str
-    kind: str
-    symptom: str = ""
-
-    def __str__(self) -> str:
-        return ": ".join(filter(None, self))
-
-    @property
-    def finding(self) -> str:
-        """Return "CHECKER: KIND", which stands for all symptoms of the kind."""
-        return f"{self.checker}: {self.kind}"
-
-
-def signature_of(checker: str, anomaly: Anomaly) -> Signature:
-    return Signature(checker, anomaly.kind, anomaly.symptom)
-
-
-def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomaly]]:
-    """Return all anomalies by their signature, both in the order in which they became visible."""
-    found: dict[Signature, list[Anomaly]] = {}
-    for checker, anomaly in sorted(_anomalies(verdicts), key=lambda each: by_time(each[1])):
-        found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
-    return found
-
-
-def signatures(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
-    """Return the signatures of ``verdicts`` as texts, in the order in which they became visible."""
-    return tuple(map(str, by_signature(verdicts)))
-
-
-def _anomalies(verdicts: Mapping[str, Verdict]) -> Iterator[tuple[str, Anomaly]]:
-    for checker, verdict in verdicts.items():
-        if isinstance(verdict, Invalid):
-            yield from ((checker, anomaly) for anomaly in verdict.anomalies)
-
-
-# --------------------------------------------------------------------------------------
-# The errors that checkers raise: mistakes of the caller, never of the system under test.
-
-
-class CheckerError(Exception):
-    """The base class of all errors that this package raises."""
-
-
-class ForeignCall(CheckerError, ValueError):
-    """A history holds a call that the model does not know: the wrong model was chosen."""
-
-    def __init__(self, model: str, call: Call) -> None:
-        super().__init__(f"a {model} has no operation {describe_call(call)!r}")

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
     from hearsay.base.mistakes import UserCodeFailed
     from hearsay.checker.answers import MalformedAnswer
-    from hearsay.checker.base import Choice, Inconsistent, Model
     from hearsay.checker.metrics import Metric
+    from hearsay.checker.model import Choice, Inconsistent, Model
     from hearsay.checker.verdict import Anomaly, Invalid
     from hearsay.histories.call import (
         Acquire,
@@ -64,13 +64,12 @@ if TYPE_CHECKING:
     from hearsay.library.judged_run import JudgedRun
     from hearsay.library.judgement import Judgement
     from hearsay.library.run import run
-    from hearsay.nemesis.conditions import Evidence
-    from hearsay.system_under_test.maelstrom import (
-        MaelstromClient,
-        MaelstromError,
-        MaelstromNetwork,
-    )
-    from hearsay.system_under_test.node import Node, find_program
+    from hearsay.nemesis.evidence import Evidence
+    from hearsay.system_under_test.custom_faults import fault
+    from hearsay.system_under_test.maelstrom import MaelstromClient, MaelstromError
+    from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
+    from hearsay.system_under_test.node import Node
+    from hearsay.system_under_test.programs import find_program
     from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
     from hearsay.system_under_test.system import (
@@ -81,7 +80,6 @@ if TYPE_CHECKING:
         Replicated,
         Settling,
         System,
-        fault,
     )
     from hearsay.workloads.base import Workload
     from hearsay.workloads.options import option
@@ -170,11 +168,12 @@ __all__ = [
 ]
 
 _MODULES: Final = {
+    "base.errors": "BadInput EnvironmentFailure HearsayError ReportError",
+    "base.mistakes": "UserCodeFailed",
     "checker.answers": "MalformedAnswer",
-    "checker.base": "Choice Inconsistent Model",
+    "checker.model": "Choice Inconsistent Model",
     "checker.metrics": "Metric",
     "checker.verdict": "Anomaly Invalid",
-    "base.errors": "BadInput EnvironmentFailure HearsayError ReportError",
     "histories.cluster.event": "Wait",
     "histories.cluster.poll": "LogEntry Status",
     "histories.errors": "HistoryError MalformedHistory UnreadableHistory",
@@ -188,15 +187,15 @@ _MODULES: Final = {
     "library.judged_run": "JudgedRun",
     "library.judgement": "Judgement",
     "library.run": "run",
-    "base.mistakes": "UserCodeFailed",
-    "nemesis.conditions": "Evidence",
-    "system_under_test.maelstrom": "MaelstromClient MaelstromError MaelstromNetwork",
-    "system_under_test.node": "Node find_program",
+    "nemesis.evidence": "Evidence",
+    "system_under_test.maelstrom": "MaelstromClient MaelstromError",
+    "system_under_test.maelstrom_network": "MaelstromNetwork",
+    "system_under_test.node": "Node",
+    "system_under_test.programs": "find_program",
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
-    "system_under_test.system": (
-        "Client Command Controlled Reconfigurable Replicated Settling System fault"
-    ),
+    "system_under_test.system": "Client Command Controlled Reconfigurable Replicated Settling System",
+    "system_under_test.custom_faults": "fault",
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

@@ -39,11 +39,11 @@ from hearsay.workloads.generators.base import (
     Phases,
     Repeat,
     TimeLimit,
-    draws_from,
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, Sleep, UntilOk
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import draws_from
 
 __all__ = [
     "Completion",

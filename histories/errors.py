@@ -2,15 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
-from typing import Final, TypeAlias
-
-import msgspec
-from msgspec import inspect
-
-from hearsay.base.spelling import choose_from, not_one_of
-
 
 class HistoryError(Exception):
     """The base class of the errors in reading or writing a history."""
@@ -75,69 +66,3 @@ class UnwritableHistory(HistoryError):
     def __init__(self, file: str, reason: str) -> None:
         super().__init__(f"{file}: cannot be written: {reason}")
         self.file = file
-
-
-# --------------------------------------------------------------------------------------
-# Split a ``msgspec`` validation error into the path of the invalid field and the problem.
-
-Field: TypeAlias = tuple[str | int, ...]
-"""The path of a field in a document: ``("matrix", 0, "nodes")``."""
-
-_UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`")
-_WORD: Final = re.compile(r"Invalid enum value '(.*)'")
-_MISSING: Final = re.compile(r"Object missing required field `(.*?)`")
-
-
-def misfit_of(error: msgspec.ValidationError, kind: object = None) -> tuple[Field, str]:
-    """Return the path of the field that failed validation, and the problem with it.
-
-    If ``kind``, the type of the whole document, is given, a wrong name gets the right ones.
-    """
-    problem, _, path = str(error).partition(" - at `$")
-    found = re.findall(r"\.([\w-]+)|\[(\d+)\]", path)
-    field: Field = tuple(name or int(index) for name, index in found)
-    if missing := _MISSING.match(problem):
-        return (*field, missing[1]), "is missing"
-    if unknown := _UNKNOWN.match(problem):
-        names = [each.encode_name for each in _fields(_types_at(kind, field))]
-        advice = f"; {choose_from(unknown[1], names)}" if names else ""
-        return (*field, unknown[1]), f"unknown field{advice}"
-    if (word := _WORD.match(problem)) and (words := list(_words(_types_at(kind, field)))):
-        return field, not_one_of(word[1], words)
-    return field, problem
-
-
-def _types_at(kind: object, field: Field) -> list[inspect.Type]:
-    """Return the types that ``field`` may have in a document of the type ``kind``."""
-    types = list(_alternatives(inspect.type_info(kind)))
-    for name in field:
-        if isinstance(name, str):
-            inner = [each.type for each in _fields(types) if each.encode_name == name]
-            types = [one for each in inner for one in _alternatives(each)]
-    return types
-
-
-def _alternatives(kind: inspect.Type) -> Iterator[inspect.Type]:
-    """Yield the members of a union, and for a list those of its items."""
-    match kind:
-        case inspect.UnionType(types=members):
-            for member in members:
-                yield from _alternatives(member)
-        case inspect.CollectionType(item_type=inner) | inspect.Metadata(type=inner):
-            yield from _alternatives(inner)
-        case _:
-            yield kind
-
-
-def _fields(types: list[inspect.Type]) -> Iterator[inspect.Field]:
-    for kind in types:
-        if isinstance(kind, inspect.StructType):
-            yield from kind.fields
-
-
-def _words(types: list[inspect.Type]) -> Iterator[str]:
-    for kind in types:
-        if isinstance(kind, inspect.LiteralType):
-            yield from map(str, kind.values)
-        elif isinstance(kind, inspect.EnumType):
-            yield from (str(member.value) for member in kind.cls)

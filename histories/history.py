@@ -27,8 +27,8 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import MalformedHistory, NotAValue
 from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
-from hearsay.histories.quantities import guess_unit, in_nanoseconds
 from hearsay.histories.table import to_frame
+from hearsay.histories.time_units import guess_unit, in_nanoseconds
 from hearsay.histories.values import freeze_call, freeze_outcome, identity, respelling, unwrap
 
 if TYPE_CHECKING:

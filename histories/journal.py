@@ -18,23 +18,13 @@ from typing import Final, Self, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from hearsay.histories.cluster.event import (
-    SCHEMA_VERSION,
-    Completed,
-    Event,
-    Invoked,
-    Observation,
-    Opened,
-)
+from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.errors import (
-    MalformedHistory,
-    UnreadableHistory,
-    UnwritableHistory,
-    misfit_of,
-)
-from hearsay.histories.values import convert, to_json
+from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
+from hearsay.histories.json_values import convert, to_json
+from hearsay.histories.validation import misfit_of
 
 LINE_BYTES_MAX: Final = 16 * 2**20
 """Longer lines are refused, so that an untrusted file cannot fill the memory."""

@@ -24,8 +24,9 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.json_values import to_json
 from hearsay.histories.op import Op
-from hearsay.histories.values import quick_identity, to_json
+from hearsay.histories.values import quick_identity
 
 READ: Final = 0
 WRITE: Final = 1

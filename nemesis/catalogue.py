@@ -13,9 +13,9 @@ from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.clock import SkewClock
-from hearsay.nemesis.faults.disk import DamageFault, needs_files
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.damage import DamageFault, needs_files
 from hearsay.nemesis.faults.network import Imposed
-from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,

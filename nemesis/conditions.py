@@ -1,8 +1,12 @@
-"""What faults impose on nodes, as data, and the evidence of their effect."""
+"""The conditions that a fault can impose on one machine's clock or disk, as data.
+
+A condition is imposed and lifted again. Several may be active at the same time, and their effects
+combine. In a live run a clock that jumps is the wall clock. A simulated node has only a monotonic
+clock, which jumps forward, and stands still instead of going back.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final, Literal, TypeAlias
@@ -25,36 +29,6 @@ class Link:
 
 
 CLIENTS = "clients"
-
-
-@dataclass(frozen=True, slots=True)
-class Evidence:
-    """The observed effect of a fault on the system.
-
-    For example, ``Evidence("failed 12 writes", effect=True)``.  A fault whose ``effect`` is false
-    does not count as tested.
-
-    Attributes:
-        words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
-        effect: True if the fault took effect on the system; ``None`` if that is unknown.
-    """
-
-    words: str = ""
-    effect: bool | None = None
-
-
-UNMET: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
-"""The ``Evidence`` for a link condition that never affected any traffic."""
-
-
-def together(parts: Iterable[Evidence]) -> Evidence:
-    """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
-    found = tuple(parts)
-    effects = [part.effect for part in found]
-    known = True in effects or (effects and None not in effects)
-    # Parts that say the same are mentioned once.
-    words = "; ".join(dict.fromkeys(part.words for part in found if part.words))
-    return Evidence(words, True in effects if known else None)
 
 
 Tearing: TypeAlias = bool | Literal["prefix", "sectors"]
@@ -90,14 +64,6 @@ class Moment(Enum):
 
 STEPS: Final = (Moment.ANY, Moment.PERSIST, Moment.PERSISTED, Moment.SEND)
 CALLS: Final = (Moment.ANY, *(moment for moment in Moment if moment not in STEPS))
-
-
-# --------------------------------------------------------------------------------------
-# The conditions that a fault can impose on one machine's clock or disk, as data.
-#
-# A condition is imposed and lifted again. Several may be active at the same time, and their effects
-# combine. In a live run a clock that jumps is the wall clock. A simulated node has only a monotonic
-# clock, which jumps forward, and stands still instead of going back.
 
 
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):

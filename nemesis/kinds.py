@@ -24,18 +24,15 @@ from hearsay.nemesis.faults.clock import (
     SlightDrift,
     StrobeClock,
 )
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
-    FlipBit,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
-    RestoreFile,
     SlowDisk,
     TearLog,
-    TruncateFile,
-    ZeroBlock,
 )
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
@@ -61,7 +58,7 @@ from hearsay.nemesis.faults.network import (
     SplitMessages,
     Throttle,
 )
-from hearsay.nemesis.faults.operator import Custom, RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_MIN

@@ -10,12 +10,13 @@ from typing import Any, Final, TypeAlias
 from hearsay.base.mistakes import Raised, defined_at
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.nemesis.conditions import Evidence, together
 from hearsay.nemesis.errors import Missed
-from hearsay.system_under_test.nodes.nodes import Attachment, Nodes
+from hearsay.nemesis.evidence import Evidence, together
+from hearsay.system_under_test.custom_faults import fault_methods
+from hearsay.system_under_test.nodes.hooks import Attachment
+from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.processes.child import Death
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.system import fault_methods
 from hearsay.system_under_test.user_code.guarded import ORDER_MAX_S, about
 from hearsay.system_under_test.user_code.threads import UserThread
 

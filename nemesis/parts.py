@@ -16,11 +16,11 @@ from hearsay.nemesis.conditions import (
     ClockCondition,
     Corruption,
     DiskCondition,
-    Evidence,
     Link,
     Moment,
     Tearing,
 )
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition
 from hearsay.system_under_test.nodes.holds import Holds
 

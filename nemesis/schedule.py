@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.histories.errors import Field, misfit_of
+from hearsay.histories.validation import Field, misfit_of
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.target import Named, There
@@ -175,12 +175,6 @@ def _located(field: Field, problem: str) -> str:
 def _line(step: Timed) -> str:
     lasting = f"for {step.duration_ns / 1e9:4.1f} s" if step.duration_ns else " " * 10
     return f"{step.at_ns / 1e9:6.1f} s  {lasting}  {step.describe()}"
-
-
-# --------------------------------------------------------------------------------------
-# Check whether a schedule fits its cluster, before anything runs.
-#
-# This module is pure: it does no input or output.
 
 
 def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:

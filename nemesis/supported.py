@@ -15,6 +15,7 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.clocks.leased_time import vdso_obstacle
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.base import LinkFault
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import (
     CUT,
     FlappingPrimary,
@@ -22,25 +23,19 @@ from hearsay.nemesis.faults.network import (
     Partition,
     ResetConnections,
 )
-from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultKind, FaultSeries, Form, always
 from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault
-from hearsay.nemesis.links.maelstrom.station import NEED_CONNECTIONS, NO_CONNECTIONS
+from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.nemesis.links.switch.hosts import why_no_hosts
 from hearsay.nemesis.parts import Capability
-from hearsay.nemesis.supervisor import supervisor
+from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
+from hearsay.system_under_test.custom_faults import FaultMethod, fault_methods
 from hearsay.system_under_test.definition import MEMBERS
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
-from hearsay.system_under_test.system import (
-    FaultMethod,
-    System,
-    fault_methods,
-    knows_leader,
-    overrides,
-)
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.system import System, knows_leader, overrides
 
 _ON_REQUEST: Final = frozenset(
     {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
@@ -65,7 +60,7 @@ class Means:
     obstacle: Callable[[], str | None] = lambda: None
 
 
-SUPERVISOR: Final = Means("a supervisor of system calls", supervisor.obstacle)
+SUPERVISOR: Final = Means("a supervisor of system calls", probe.obstacle)
 _METHODS: Final = Means("the system's methods")
 
 _REPEAT_NS: Final = 2 * SECOND

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from math import isfinite
 from typing import Any, Final
 
-from hearsay.histories.errors import Field
+from hearsay.histories.validation import Field
 
 NUMBER_MAX: Final = 2**63 - 1
 

@@ -17,11 +17,11 @@ from hearsay.base.durations import nanoseconds_in
 from hearsay.base.errors import WrongField
 from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.base.spelling import choose_from
-from hearsay.histories.errors import Field, misfit_of
+from hearsay.histories.validation import Field, misfit_of
 from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
-from hearsay.nemesis.faults.operator import Custom
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     KINDS,

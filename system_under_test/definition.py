@@ -16,7 +16,8 @@ from typing import Any, Final
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.custom_faults import fault_methods
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.settings import (
     Campaign,
     Clients,
@@ -26,9 +27,9 @@ from hearsay.system_under_test.settings import (
     require_positive,
     require_tuple,
 )
-from hearsay.system_under_test.system import BASES, Reconfigurable, System, fault_methods, overrides
+from hearsay.system_under_test.system import BASES, Reconfigurable, System, overrides
 from hearsay.workloads import options
-from hearsay.workloads.options import BadSetting
+from hearsay.workloads.errors import BadSetting
 
 NETWORKS: Final = ("proxies", "hosts")
 

@@ -3,16 +3,11 @@
 from __future__ import annotations
 
 import json
-import math
-import random
 import socket
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any, Final, Literal, NoReturn, TypeAlias, assert_never, get_args
+from typing import Any, Final, NoReturn
 
 import msgspec
 
-from hearsay.base.spelling import not_one_of
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.system_under_test.node import Node
 
@@ -84,9 +79,6 @@ class MaelstromClient:
         self._connection.close()
 
 
-# --------------------------------------------------------------------------------------
-# A node's answer to a client, checked against the form that Maelstrom prescribes.
-
 _QUOTE_MAX: Final = 200
 
 
@@ -121,73 +113,3 @@ class AnswerBody(dict[str, Any]):
         text = json.dumps(self)
         quote = text if len(text) <= _QUOTE_MAX else f"{text[:_QUOTE_MAX]}..."
         raise MalformedAnswer(f"{self._place} with {quote}, but {why}")
-
-
-# --------------------------------------------------------------------------------------
-# The settings of a network for nodes that speak Maelstrom's protocol: latency and topology.
-
-LatencyDistribution: TypeAlias = Literal["constant", "uniform", "exponential"]
-Topology: TypeAlias = Literal["grid", "line", "tree", "tree2", "tree3", "tree4", "total"]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MaelstromNetwork:
-    """As ``System.messages``, it says that nodes speak Maelstrom's protocol on stdin and stdout.
-
-    Hearsay then sends each node ``init`` whenever it starts, and delivers every message to its
-    ``dest``: a node, a ``MaelstromClient``, or one of the services ``lin-kv``, ``seq-kv``,
-    ``lww-kv`` and ``lin-tso``.
-
-    Attributes:
-        latency_ms: The mean time that a message takes, unless it is from or to a client.
-        distribution: "constant", "uniform" (from 0 to twice the mean) or "exponential".
-        topology: The neighbours of which nodes are told in the workload broadcast: "grid", "line",
-            "total", or a tree with up to so many children a node: "tree2" (or "tree") to "tree4".
-    """
-
-    latency_ms: float = 0
-    distribution: LatencyDistribution = "constant"
-    topology: Topology = "grid"
-
-    def __post_init__(self) -> None:
-        for word, kind in ((self.distribution, LatencyDistribution), (self.topology, Topology)):
-            if word not in get_args(kind):
-                raise ValueError(not_one_of(word, get_args(kind)))
-
-    def draw_latency_s(self, rng: random.Random) -> float:
-        """Draw the seconds that one message takes."""
-        mean = self.latency_ms / 1000
-        match self.distribution:
-            case "constant":
-                return mean
-            case "uniform":
-                return rng.uniform(0, 2 * mean)
-            case "exponential":
-                return mean * rng.expovariate(1)
-            case _:
-                assert_never(self.distribution)
-
-    def neighbours(self, nodes: Sequence[str]) -> dict[str, list[str]]:
-        """Map each of ``nodes`` to its neighbours, in the order in which Maelstrom lists them."""
-        count = len(nodes)
-        return {
-            node: [nodes[other] for other in self._beside(place, count) if 0 <= other < count]
-            for place, node in enumerate(nodes)
-        }
-
-    def _beside(self, place: int, count: int) -> list[int]:
-        """Return the places next to ``place``; some may lie outside the ``count`` that exist."""
-        match self.topology:
-            case "grid":
-                side = math.ceil(math.sqrt(count))
-                in_row = (near for near in (place + 1, place - 1) if near // side == place // side)
-                return [place + side, place - side, *in_row]
-            case "line":
-                return [place - 1, place + 1]
-            case "tree" | "tree2" | "tree3" | "tree4":
-                width = int(self.topology.removeprefix("tree") or 2)
-                return [(place - 1) // width, *range(place * width + 1, (place + 1) * width + 1)]
-            case "total":
-                return [other for other in range(count) if other != place]
-            case _:
-                assert_never(self.topology)

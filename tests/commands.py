@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 import typer.main
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli import main
 from tests.processes import ROOT, TIMEOUT_S
 

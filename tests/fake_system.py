@@ -6,7 +6,8 @@ import re
 from collections.abc import Collection
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import Evidence, Link
+from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut
 from hearsay.system_under_test.nodes.holds import Holds
 

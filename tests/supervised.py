@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.supervisor import supervisor as trial
+from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import ROOT
@@ -33,7 +33,7 @@ for line in sys.stdin:
 
 
 def require_supervisor() -> None:
-    if (why := trial.obstacle()) is not None:
+    if (why := probe.obstacle()) is not None:
         pytest.skip(why)
 
 

@@ -30,18 +30,16 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    Draws,
     Generator,
     Invoke,
     Phases,
     Repeat,
     Step,
-    draw,
-    draws_from,
     once,
 )
 from hearsay.workloads.generators.combinators import UntilOk
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 

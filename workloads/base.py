@@ -8,9 +8,10 @@ from itertools import islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
-from hearsay.checker.base import Checker, Model
+from hearsay.checker.base import Checker
 from hearsay.checker.functions import CheckerFunction
 from hearsay.checker.metrics import Metric
+from hearsay.checker.model import Model
 from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCalls

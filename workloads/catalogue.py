@@ -8,20 +8,19 @@ from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import Final, cast
 
-from hearsay.checker.answers import FinalAnswersChecker
 from hearsay.checker.base import Checker
+from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import checkers_for
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
+from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.limits import limit_options, limits_of
 from hearsay.workloads.options import (
-    BadSetting,
     Option,
     Setting,
-    UnknownWorkload,
     list_options,
     options_of,
     settings_of,

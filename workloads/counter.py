@@ -13,8 +13,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from hearsay.checker.base import Checker, Model
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.counter import CounterChecker
+from hearsay.checker.model import Model
 from hearsay.checker.models.counter import Counter
 from hearsay.histories.call import (
     Call,

@@ -33,15 +33,10 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import (
-    Calls,
-    EachWorker,
-    Generator,
-    Phases,
-    draws_from,
-)
+from hearsay.workloads.generators.base import Calls, EachWorker, Generator, Phases
 from hearsay.workloads.generators.consumers import CommittingConsumers, Consumers
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import draws_from
 from hearsay.workloads.keyed import (
     Key,
     KeyedCalls,

@@ -27,18 +27,9 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import (
-    PENDING,
-    Completion,
-    Context,
-    Draws,
-    Generator,
-    Invoke,
-    Step,
-    draw,
-    draws_from,
-)
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all, read_once
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.options import option
 
 QUIET: Final = (

@@ -8,7 +8,8 @@ from typing import Final
 
 from hearsay.checker.metrics import AVAILABILITY, MSGS_PER_OP, MetricLimit
 from hearsay.workloads.base import Workload
-from hearsay.workloads.options import NUMBER_MAX, BadSetting, Option, Setting
+from hearsay.workloads.errors import BadSetting
+from hearsay.workloads.options import NUMBER_MAX, Option, Setting
 
 _OF_EVERY_RUN: Final = {
     MSGS_PER_OP: "messages between servers per operation, if the system records its messages"

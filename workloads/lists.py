@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.sequences import AppendList
 from hearsay.histories.call import Append, Call, Read
 from hearsay.histories.formats.codecs.containers import Lists

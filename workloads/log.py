@@ -27,19 +27,17 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    Draws,
     Generator,
     Invoke,
     Phases,
     Step,
-    draw,
-    draws_from,
     once,
 )
 from hearsay.workloads.generators.combinators import (
     UntilOk,
 )
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.options import option, with_settings
 from hearsay.workloads.shapes import Shape, is_list
 

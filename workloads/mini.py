@@ -19,17 +19,8 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.call import Call, Micro, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTERS
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import (
-    PENDING,
-    Completion,
-    Context,
-    Draws,
-    Generator,
-    Invoke,
-    Step,
-    draw,
-    draws_from,
-)
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 from hearsay.workloads.transactional import STORE, read_written

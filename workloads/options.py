@@ -21,6 +21,7 @@ import msgspec
 
 from hearsay.base.durations import nanoseconds_in
 from hearsay.base.spelling import choose_from, did_you_mean, not_one_of
+from hearsay.workloads.errors import BadSetting
 
 Setting: TypeAlias = int | str
 """The value of an option as it is stored: a whole number, or the text that the user typed."""
@@ -229,28 +230,3 @@ def list_options(typed: str, owner: str, known: Collection[str]) -> str:
     if did_you_mean(typed, known):
         return choose_from(typed, known)
     return f"{owner} has {', '.join(known) or 'none'}"
-
-
-# --------------------------------------------------------------------------------------
-# The errors that workloads raise.
-
-
-class WorkloadError(Exception):
-    """The base class of all errors that workloads raise."""
-
-
-class UnknownWorkload(WorkloadError, ValueError):
-    """The caller asked for a workload that does not exist."""
-
-    def __init__(self, name: str, known: Iterable[str]) -> None:
-        super().__init__(not_one_of(name, known))
-        self.name = name
-
-
-class BadSetting(WorkloadError, ValueError):
-    """The caller set an option that does not exist, or set it to an impossible value."""
-
-    def __init__(self, name: str, problem: str) -> None:
-        super().__init__(f"{name}: {problem}")
-        self.name = name
-        self.problem = problem

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.queues import Queue
 from hearsay.histories.call import (
     Call,

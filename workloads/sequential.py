@@ -20,18 +20,9 @@ from hearsay.checker.by_workload.orders import SequentialChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.codecs.orders import Subkeys
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import (
-    PENDING,
-    Completion,
-    Context,
-    Draws,
-    Generator,
-    Invoke,
-    Step,
-    draw,
-    draws_from,
-)
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 

@@ -15,8 +15,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from hearsay.checker.base import Checker, Model
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetChecker
+from hearsay.checker.model import Model
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codecs.containers import Sets

@@ -16,7 +16,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
-from hearsay.checker.by_workload.sets import MEASURES, SetFullChecker, stable_latencies
+from hearsay.checker.by_workload.sets import SetFullChecker
+from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
 from hearsay.checker.metrics import Metric
 from hearsay.histories.history import History
 from hearsay.workloads.sets import SetWorkload

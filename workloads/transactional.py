@@ -13,21 +13,13 @@ from enum import Enum
 from typing import Final, Literal
 
 from hearsay.checker.base import Checker
-from hearsay.checker.by_workload.weak_isolation import OwnWritesChecker, ReplicationChecker
+from hearsay.checker.by_workload.replication import ReplicationChecker
+from hearsay.checker.by_workload.weak_isolation import OwnWritesChecker
 from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import (
-    PENDING,
-    Completion,
-    Context,
-    Draws,
-    Generator,
-    Invoke,
-    Step,
-    draw,
-    draws_from,
-)
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import Draws, draw, draws_from
 from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import option
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hearsay.checker.models.register import VersionedRegister
+from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.histories.call import Call, Put, Read
 from hearsay.histories.formats.codecs.versions import Versions
 from hearsay.workloads.keyed import (

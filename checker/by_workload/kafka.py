@@ -17,8 +17,10 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Terms, anomaly, without_origin
-from hearsay.checker.by_workload.consumer_groups import Commits, Flow, cycles
+from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.consumer_groups import Commits
+from hearsay.checker.by_workload.kafka_cycles import Flow, cycles
+from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
 from hearsay.histories.history import History

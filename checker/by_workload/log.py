@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, Terms, anomaly, without_origin
+from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
+from hearsay.checker.by_workload.origins import Terms, without_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value

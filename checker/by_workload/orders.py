@@ -8,14 +8,9 @@ from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import (
-    Tally,
-    anomaly,
-    by_key_of,
-    reads_without_origin,
-    snapshots,
-)
+from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
 from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.by_workload.origins import reads_without_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes

@@ -14,9 +14,10 @@ from itertools import islice, takewhile
 from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.mistakes import UserCodeFailed
-from hearsay.checker.anomalies import visible_at
-from hearsay.checker.base import Budget, Model, State, answers_in, by_object
+from hearsay.checker.anomaly_times import visible_at
+from hearsay.checker.base import Budget, answers_in
 from hearsay.checker.causes import Cause
+from hearsay.checker.errors import CheckerError
 from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import (
@@ -27,7 +28,7 @@ from hearsay.checker.linearizability.engines import (
     TINY_OPS_MAX,
     find,
 )
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     explain,
     explain_loss,
@@ -35,17 +36,11 @@ from hearsay.checker.linearizability.explanation.explain import (
 )
 from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.search.search import SearchCounterexample
+from hearsay.checker.model import Model, State, by_object
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.guarded import Guarded
 from hearsay.checker.models.shortcuts import as_model, judge_by, model_for
-from hearsay.checker.verdict import (
-    SHOWN_MAX,
-    Anomaly,
-    CheckerError,
-    Inconclusive,
-    Verdict,
-    conclude,
-)
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
@@ -339,14 +334,14 @@ def _explained(
 
     told = {each.symptom for each in shown}
     hidden: dict[str, Anomaly] = {}
-    if phrases.LOST_WRITE in told:
-        misses = phrases.Misses(history, ((key, parts[key]) for key in in_time()), model)
+    if symptoms.LOST_WRITE in told:
+        misses = symptoms.Misses(history, ((key, parts[key]) for key in in_time()), model)
         if misses.are_stale_reads():
-            stale = partial(replace, symptom=phrases.STALE_READ)
-            shown = [stale(each) if each.symptom == phrases.LOST_WRITE else each for each in shown]
+            stale = partial(replace, symptom=symptoms.STALE_READ)
+            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
             told = {each.symptom for each in shown}
             if loss := misses.lost_in_a_crash():
-                hidden[phrases.LOST_WRITE] = explain_loss(loss)
+                hidden[symptoms.LOST_WRITE] = explain_loss(loss)
     for key in in_time():
         for anomaly in explain_origins(key, parts[key], model):
             hidden.setdefault(anomaly.symptom, anomaly)

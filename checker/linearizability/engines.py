@@ -6,11 +6,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from hearsay.checker.base import Budget, Model, State
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
+from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
+from hearsay.checker.model import Model, State
 from hearsay.histories.op import Op
 
 if TYPE_CHECKING:

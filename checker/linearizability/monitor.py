@@ -8,10 +8,11 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model, State, object_of
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
+from hearsay.checker.model import Model, State, object_of
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
@@ -159,7 +160,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     )
     return Anomaly(
         kind=KIND,
-        symptom=phrases.impossible(counterexample.op),
+        symptom=symptoms.impossible(counterexample.op),
         source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(

@@ -6,16 +6,18 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
-from hearsay.checker.models.register import CasRegister, VersionedRegister
-from hearsay.checker.models.sequences import AppendList, Text
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel, UniqueIds
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.models.stand_in import StandIn
 from hearsay.checker.models.store import KeyValueStore, MultiRegister
+from hearsay.checker.models.text import Text
+from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.histories.call import Scalar
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.checker.base import Inconsistent, Model
-from hearsay.checker.verdict import ForeignCall
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Increment, Ok, Read, Scalar, Value
 from hearsay.histories.notation import describe_value
 

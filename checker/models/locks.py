@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Inconsistent, Model
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_identity
-from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity

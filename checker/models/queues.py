@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any, Final, TypeAlias
 
-from hearsay.checker.base import Choice, Inconsistent, Model
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.checker.models.store import describe_identity
-from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value

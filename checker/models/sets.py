@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent, Model
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_identity, wrong_read
-from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import (
     UNTOLD,

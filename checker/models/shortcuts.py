@@ -11,11 +11,11 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from hearsay.base.mistakes import Answer, UserCodeFailed, watched
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.guarded import Guarded, OrderMatters, wrapped_calls
 from hearsay.checker.models.queues import UnorderedQueue
-from hearsay.checker.models.sequences import Text
 from hearsay.checker.models.stand_in import StandIn
+from hearsay.checker.models.text import Text
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import UNTOLD, CompareAndSet, Ok, fields_of, function_of
 from hearsay.histories.history import History

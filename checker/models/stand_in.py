@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hearsay.checker.base import Choice, Inconsistent, Model
+from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.histories.call import Call, Ok
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias, assert_never
 
-from hearsay.checker.base import Inconsistent, Model
-from hearsay.checker.verdict import ForeignCall
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.abridging import describe_difference
 from hearsay.histories.call import (
     Append,

@@ -16,8 +16,8 @@ from hearsay.histories.cluster.trace import (
     Booted,
     Committed,
     NodeEvent,
-    describe_event,
 )
+from hearsay.histories.cluster.trace_text import describe_event
 
 _PAPER = "Ongaro & Ousterhout 2014"
 _COMMITS: Final = "log and commit index, or committed events and one appended event for each entry"

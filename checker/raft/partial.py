@@ -6,7 +6,7 @@ have restarted between any two events, and a restart may undo whatever was not d
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -15,6 +15,7 @@ import msgspec
 from hearsay.checker.base import Deadline, never
 from hearsay.checker.raft.findings import Invariant, Witness
 from hearsay.checker.raft.invariants import EVENTS_PER_LOOK, OutOfTime
+from hearsay.checker.raft.known_log import KnownLog
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.partial_trace import Digest, PartialEvent
@@ -346,114 +347,3 @@ def _comparable(digest: Digest | None) -> str | None:
     if isinstance(digest, float) and digest.is_integer():
         return str(int(digest))
     return None if digest is None else str(digest)
-
-
-# --------------------------------------------------------------------------------------
-# Follow a node's log through a partial trace, which need not say what was durable.
-
-
-class KnownLog:
-    """What is certain of one node's log.
-
-    1. A restart may cut off the end of the log.  That does no harm: the node appends there again
-       before it commits or builds on these indexes.
-    2. A restart may also undo a truncation.  So wherever the node has ever dropped an entry, the
-       entry is known only during the life that appended it.
-    """
-
-    def __init__(self) -> None:
-        self._entries: dict[int, KnownEntry] = {}  # By ascending index.
-        self._contested: set[int] = set()
-        self._fresh: set[int] = set()
-        """The indexes that were written in this life."""
-        self._end: int | None = None
-        """No entry is beyond this index; ``None`` if nothing is known."""
-        self._furthest = 0
-        self._committed = 0
-
-    def get(self, index: int) -> KnownEntry | None:
-        """Return the entry at ``index``, if it is certain."""
-        is_certain = index not in self._contested or index in self._fresh
-        return self._entries.get(index) if is_certain else None
-
-    def last(self, here: Witness) -> KnownEntry | None:
-        """Return an entry at which the log ends, or before which it does."""
-        if self._end is None:
-            return None
-        return self.get(self._end) or KnownEntry(self._end, None, None, here)
-
-    def restart(self) -> None:
-        self._fresh.clear()
-        if self._end is not None:
-            self._end = self._furthest
-
-    def recover(self, last: KnownEntry) -> None:
-        """Record that the node has restarted with a log that ends with ``last``."""
-        self._furthest = max(self._furthest, last.index)
-        if self.confirm(last) is None:
-            self._replace(last)
-        self._end = last.index
-
-    def append(self, entry: KnownEntry) -> None:
-        """Record an entry.  Unless the log has it already, it replaces all from its index on."""
-        own = self.get(entry.index)
-        if own is not None and not own.contradicts(entry):
-            self._end = max(self._end or 0, entry.index)
-            return
-        end = entry.index
-        if own is None or own.term is None:  # The entry may be an old one, and keep its successors.
-            end = max(self._end or 0, end)
-        self.truncate(entry.index)
-        self._put(entry)
-        self._end = end
-
-    def truncate(self, index: int) -> None:
-        while self._entries and next(reversed(self._entries)) >= index:
-            self._contested.add(self._entries.popitem()[0])
-        if self._end is not None:
-            self._end = min(self._end, index - 1)
-
-    def install(self, last: KnownEntry) -> None:
-        """Record a snapshot of another node, which ends with ``last``."""
-        own = self.get(last.index)
-        if own is None or own.term is None or own.term != last.term:
-            self._replace(last)
-        self._end = max(self._end or 0, last.index)
-        self._furthest = max(self._furthest, last.index)
-
-    def confirm(self, entry: KnownEntry) -> KnownEntry | None:
-        """Return the log's version of an entry that the node says it has, if that is certain.
-
-        If their terms differ, a snapshot has replaced the log without a word, and it is forgotten.
-        """
-        own = self.get(entry.index)
-        if self._end is not None and entry.index > self._end:
-            self._end, self._furthest = entry.index, max(self._furthest, entry.index)
-        if own is not None and entry.term is not None and own.term not in (None, entry.term):
-            self._replace(entry)
-            return None
-        return own
-
-    def commit(self, index: int) -> Iterator[KnownEntry]:
-        """Yield the certain entries up to ``index`` that no earlier call has yielded."""
-        if self.get(index) is None:
-            return
-        first = index
-        while first - 1 > self._committed and first - 1 in self._entries:
-            first -= 1
-        if index > self._committed:
-            self._committed = index
-            yield from filter(None, map(self.get, range(first, index + 1)))
-
-    def _replace(self, last: KnownEntry) -> None:
-        """Forget all entries but ``last``."""
-        end = self._end
-        self.truncate(0)
-        self._end = end
-        if last.index and last.term is not None:
-            self._put(last)
-
-    def _put(self, entry: KnownEntry) -> None:
-        self._entries[entry.index] = entry
-        self._fresh.add(entry.index)
-        self._furthest = max(self._furthest, entry.index)

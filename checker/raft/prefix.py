@@ -6,11 +6,8 @@ whichever nodes they belong to and whenever they existed.
 
 from __future__ import annotations
 
-from hashlib import blake2b
-from struct import Struct, error
-from typing import Final
-
 from hearsay.checker.raft.findings import Sighting
+from hearsay.checker.raft.log_digest import EMPTY, link
 from hearsay.checker.two_logs import LabelledLog, TwoLogs, two_logs
 
 
@@ -128,35 +125,3 @@ def side_by_side(left: tuple[str, Prefix], right: tuple[str, Prefix], *also: int
 
     differs_at = common(left[1], right[1]).index + 1
     return two_logs(by_index(*left), by_index(*right), differs_at, *also)
-
-
-# --------------------------------------------------------------------------------------
-# Compute the chained digest of a log: a hash of all entries that identifies the log in traces.
-
-EMPTY: Final = 0
-"""The digest of the log without entries."""
-
-
-class OutOfRange(ValueError):
-    """A number in a trace is not an unsigned 64-bit integer."""
-
-
-_LINK: Final = Struct(">QQQ")
-
-
-def link(previous: int, term: int, digest: int) -> int:
-    """Return a log's digest after appending an entry; ``previous`` is the digest before that.
-
-    ``term`` and ``digest`` describe the new entry. The arguments and the result are unsigned 64-bit
-    integers: ``blake2b(previous || term || digest, digest_size=8)``, every part big-endian.
-
-    Raises:
-        OutOfRange: A number is out of range; the program that wrote the trace is at fault.
-    """
-    try:
-        block = _LINK.pack(previous, term, digest)
-    except error as problem:
-        raise OutOfRange(
-            f"term {term} or digest {digest} of an entry is not an unsigned 64-bit number"
-        ) from problem
-    return int.from_bytes(blake2b(block, digest_size=8).digest(), "big")

@@ -30,14 +30,11 @@ from hearsay.checker.transactions.anomalies import (
     vanishing,
     without_cycles,
 )
-from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles, simplify_cycles
+from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
-from hearsay.checker.transactions.inference.base import (
-    Inferred,
-    distinct,
-    with_client_orders,
-    writing,
-)
+from hearsay.checker.transactions.cycles.simplification import simplify_cycles
+from hearsay.checker.transactions.inference.base import Inferred, distinct, writing
+from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.kernels import GARBAGE

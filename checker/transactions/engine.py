@@ -10,8 +10,7 @@ from hearsay.checker.transactions import kernels
 from hearsay.checker.transactions.cycles import graph_kernels
 from hearsay.checker.transactions.inference import list_kernels, register_kernels
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
-from hearsay.checker.transactions.polygraph import kernels as timeline_kernels
-from hearsay.checker.transactions.polygraph import visibility_kernels
+from hearsay.checker.transactions.polygraph import order_jit, visibility_kernels
 
 COMPILED_FROM: Final = 200_000
 """Kernels are run compiled if they will visit at least this many array elements.
@@ -27,7 +26,7 @@ _KERNELS: Final = {
         register_kernels,
         graph_kernels,
         polygraph_kernels,
-        timeline_kernels,
+        order_jit,
         visibility_kernels,
     )
     for name, function in vars(module).items()

@@ -33,7 +33,8 @@ from hearsay.campaign.task import Task
 from hearsay.checker.metrics import AVAILABILITY
 from hearsay.judging.asked import Unpromised
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.faults.disk import TearLog, is_damage
+from hearsay.nemesis.faults.damage import is_damage
+from hearsay.nemesis.faults.disk import TearLog
 from hearsay.nemesis.faults.network import FlappingPrimary, Partition
 from hearsay.nemesis.kinds import faults_of, names_in, why_unknown, with_variants
 from hearsay.nemesis.supported import catalogue_of

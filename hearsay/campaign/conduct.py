@@ -21,6 +21,7 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
+from hearsay.campaign.code_under_test import subject_of
 from hearsay.campaign.groups import Group, group_findings, to_run_again, to_shrink
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch
 from hearsay.campaign.records import (
@@ -32,7 +33,6 @@ from hearsay.campaign.records import (
     Ran,
     Record,
     read_campaign,
-    subject_of,
     undone,
 )
 from hearsay.campaign.sampling import TIME

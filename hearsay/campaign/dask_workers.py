@@ -2,6 +2,10 @@
 
 Dask decides where a job is executed, and repeats it elsewhere if a worker is lost. Workers must see
 the run store under the same path, and must have the same code.
+
+Each job runs in a process of its own.
+A Dask worker outlives campaigns, has its own current directory, and works in threads.  A live run
+needs the user's code as it is today, the campaign's directory, and a main thread that may fork.
 """
 
 from __future__ import annotations
@@ -120,13 +124,6 @@ class DaskWorkers:
     def _end_cluster(self) -> None:
         if self._cluster is not None:
             self._cluster.close()
-
-
-# --------------------------------------------------------------------------------------
-# Perform one job of a Dask worker in a process of its own.
-#
-# A Dask worker outlives campaigns, has its own current directory, and works in threads.  A live run
-# needs the user's code as it is today, the campaign's directory, and a main thread that may fork.
 
 
 def perform_apart(place: WorkerSettings, item: Item) -> Record:

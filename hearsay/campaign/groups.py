@@ -5,20 +5,12 @@ A run with several signatures goes by the first: the later ones are often its co
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 
-from hearsay.base.errors import BadInput
-from hearsay.base.files import writing
-from hearsay.campaign.records import CampaignDirectory, Findings, Ran, RanAgain, Shrunk
+from hearsay.campaign.records import Findings, Ran, RanAgain, Shrunk
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.log_lines import without_numbers
-from hearsay.library.shrink import portable_test
-from hearsay.runs.store import RunDirectory
-from hearsay.shrinking.search import TrialCounts
 
 
 @dataclass(slots=True, kw_only=True)
@@ -108,49 +100,3 @@ def signature_of(failure: Ran) -> str:
 def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:
     """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
     return failure.task not in findings.shrunk, len(failure.faults), failure.task
-
-
-# --------------------------------------------------------------------------------------
-# Write a campaign's failures as pytest files, for the user to commit.
-
-
-def write_tests(
-    directory: CampaignDirectory, store: Path, groups: Iterable[Group], repository: str
-) -> dict[int, str]:
-    """Write a test for each proven group, from its shrunk run or else from its first live one.
-
-    Returns:
-        The path of each test relative to ``store``, by the number of its group's first task.
-    """
-    written = {}
-    for group in (group for group in groups if group.proven):
-        words = re.findall("[a-z0-9]+", group.signature.lower().partition(": ")[2])
-        # The start time keeps the tests of different campaigns apart.
-        unique = f"{directory.path.name.replace('-', '_').lower()}_{group.first.task}"
-        stem = f"test_{'_'.join(words)[:60]}_{unique}"
-        with suppress(BadInput, OSError):  # The run may have been pruned since.
-            for name, text in _files(store, group, stem, repository).items():
-                with writing(directory.tests):
-                    directory.tests.mkdir(exist_ok=True)
-                directory.write(directory.tests / name, text.encode())
-                written[group.first.task] = str((directory.tests / f"{stem}.py").relative_to(store))
-    return written
-
-
-def _files(store: Path, group: Group, stem: str, repository: str) -> dict[str, str]:
-    shrunk = group.shrunk if group.shrunk is not None and group.shrunk.run else None
-    run = RunDirectory(store / (shrunk or group.first).run)
-    if run.shrunk.exists():  # The simulator's test reads its steps from a file beside it.
-        test = run.regression_test.read_text(encoding="utf-8")
-        return {
-            f"{stem}.json": run.shrunk.read_text(encoding="utf-8"),
-            f"{stem}.py": test.replace(f'"{run.shrunk.name}"', f'"{stem}.json"'),
-        }
-    if run.read_record().is_simulated:
-        return {}
-    if shrunk is None:
-        failures, trials = 1 + group.failed_again, 1 + len(group.again)
-    else:
-        failures, trials = shrunk.failures, shrunk.trials
-    tally = TrialCounts(failures=failures, passes=trials - failures)
-    return {f"{stem}.py": portable_test(run, group.signature, tally, Path(repository).resolve())}

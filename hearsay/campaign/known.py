@@ -11,7 +11,8 @@ from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
 from hearsay.campaign.task import Task
-from hearsay.checker.verdict import Invalid, Verdict, signature_of
+from hearsay.checker.signature import signature_of
+from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,

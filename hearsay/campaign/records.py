@@ -12,110 +12,25 @@
 from __future__ import annotations
 
 import fcntl
-import hashlib
 import os
-import subprocess
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final, Self, TypeAlias, assert_never
+from typing import Final, Self, TypeAlias, assert_never
 
 import msgspec
 from msgspec import Struct
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json, replace_file, writing
-from hearsay.base.mistakes import Raised, in_time
+from hearsay.campaign.code_under_test import Subject
 from hearsay.campaign.known import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.outages import Impact
-from hearsay.planning.system_file import load_system
-from hearsay.report.wording import shorten
-from hearsay.runs.parsing import settings_in
-from hearsay.runs.system_table import BUILT_IN
-from hearsay.system_under_test.definition import with_settings
-
-# Find out which code a campaign tests: the user's commit, and the versions of their systems.
-
-_ANSWER_MAX_S: Final = 20.0
-_VERSION_CHARACTERS_MAX: Final = 120
-
-
-class Subject(Struct, frozen=True, kw_only=True):
-    """The code that a campaign tests.  A campaign is resumed only if this is unchanged.
-
-    Attributes:
-        commit: The commit of the user's repository, followed by "+" if files have changed since;
-            ``None`` if there is no repository, or it has no commit.
-        changes: A digest of those changes.
-        repository: The top folder of the repository, or empty.
-        versions: What ``System.describe_version`` said, by the system's name.
-    """
-
-    commit: str | None = None
-    changes: str = ""
-    repository: str = ""
-    versions: dict[str, str] = {}
-
-
-def subject_of(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Subject:
-    """Return the subject of the campaign in ``file``, whose runs have these typed options.
-
-    The repository is the first that holds a system's file, ``file``, or the current directory.
-    """
-    said: dict[str, dict[str, None]] = {}
-    for name, settings in dict.fromkeys(
-        (typed.get("system", BUILT_IN), tuple(settings_in(typed).items())) for typed in runs
-    ):
-        said.setdefault(name, {})[_version_of(name, dict(settings))] = None
-    versions = {
-        name: text for name, some in said.items() if (text := ", ".join(filter(None, some)))
-    }
-    named = [*(Path(name.split(":")[0]) for name in said), *([] if file is None else [file])]
-    files = [path.resolve() for path in named if path.is_file()]
-    for folder in (*(path.parent for path in files), None):
-        if not (top := _git(folder, "rev-parse", "--show-toplevel")):
-            continue
-        own = [str(path) for path in files if path.is_relative_to(top)]
-        changes = _git(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
-        # Other files that git does not track, such as the run store, are no change.
-        changes += _git(folder, "ls-files", "--others", "--", *own) if own else ""
-        head = _git(folder, "rev-parse", "--verify", "--short=12", "HEAD")
-        return Subject(
-            commit=head + ("+" if changes else "") if head else None,
-            changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
-            repository=top,
-            versions=versions,
-        )
-    return Subject(versions=versions)
-
-
-def _version_of(name: str, settings: Mapping[str, str]) -> str:
-    system = with_settings(load_system(name), settings)
-    try:
-        said = str(in_time(system.describe_version, seconds=_ANSWER_MAX_S))
-    except Raised as error:  # If the server is missing, the first run will say so.
-        said = f"unknown: {error}"
-    return shorten(said.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
-
-
-def _git(folder: Path | None, *arguments: str) -> str:
-    """Return what git prints in ``folder``, or in the current directory; "" if it fails."""
-    # Git distrusts another user's repository, as in a container, since its settings can run
-    # programs.  But the campaign runs the code in ``folder`` anyway.
-    trust = () if folder is None else ("-C", str(folder), "-c", "safe.directory=*")
-    command = ["git", "--no-optional-locks", *trust, *arguments]
-    try:
-        done = subprocess.run(command, capture_output=True, check=True)  # noqa: S603  A fixed program.
-    except (OSError, subprocess.CalledProcessError):
-        return ""
-    return os.fsdecode(done.stdout).strip()
-
-
-# --------------------------------------------------------------------------------------
 
 SCHEMA_VERSION: Final = 2
 

@@ -22,7 +22,7 @@ from hearsay.campaign.known import KnownFailure, read_known
 from hearsay.campaign.sampling import Choices, pairs_in, probes_of, sample, typed_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
-from hearsay.histories.errors import Field
+from hearsay.histories.validation import Field
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import read_fault_time
 from hearsay.planning.system_file import load_system
@@ -32,8 +32,8 @@ from hearsay.runs.parsing import read_options, settings_in
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
 from hearsay.runs.workload_file import workloads_of
+from hearsay.system_under_test.custom_faults import fault_methods
 from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.system import fault_methods
 
 CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"

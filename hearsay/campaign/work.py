@@ -12,16 +12,15 @@ import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Final, assert_never
 
 from msgspec import structs
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode, HearsayError
+from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos
-from hearsay.base.operating_system import cores, idle_seconds
-from hearsay.base.wall_clock import RunClock, monotonic_seconds
+from hearsay.base.wall_clock import RunClock
 from hearsay.campaign.jobs import Item, Run, RunAgain, Shrink, Watch, WorkerSettings
 from hearsay.campaign.known import KnownFailure, without
 from hearsay.campaign.records import (
@@ -38,7 +37,8 @@ from hearsay.campaign.simulator import SmallRun, has_simulator, simulator_for, s
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.liveness import has_recovered
-from hearsay.checker.verdict import Inconclusive, Invalid, combine, signatures
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, combine
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.quantities import format_count
@@ -51,7 +51,6 @@ from hearsay.report.text import failure_lines
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomalies, describe_verdict, sentence
-from hearsay.runs.workers import Pool
 from hearsay.shrinking.reproduction import describe_size
 from hearsay.system_under_test.definition import recovery_timeout_s
 
@@ -384,50 +383,3 @@ def _store(place: WorkerSettings) -> RunStore:
 
 def _name(run: RunDirectory | None) -> str:
     return "" if run is None else f"{run.path.parent.name}/{run.path.name}"
-
-
-# --------------------------------------------------------------------------------------
-# Execute a campaign's jobs, such as runs, in processes on this machine.
-
-_WATCHED_S: Final = 3.0
-_IDLE_MIN: Final = 0.35
-"""Another run begins if the cores were idle for this share of the last ``_WATCHED_S`` seconds."""
-
-
-class LocalWorkers(Pool[Item, Record]):
-    """A pool of ``jobs`` worker processes.
-
-    A worker that dies or takes too long is replaced, and its item fails.
-
-    Leaving the context ends the workers and whatever they started.
-    """
-
-    def __init__(
-        self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None], *, spare: int = 0
-    ) -> None:
-        """Start the workers; ``spare`` of them get an item only while cores are idle."""
-        self.count = jobs
-        super().__init__(
-            partial(perform, place),
-            jobs,
-            lost=lambda item, ended: failure_record(item, str(ended), 0.0),
-            seconds_max=place.budget.task_seconds,
-            meanwhile=meanwhile,
-            has_room=_Load(jobs - spare).has_room if spare else lambda _: True,
-        )
-
-
-class _Load:
-    """Lets more live runs begin, one by one, for as long as they leave the cores partly idle."""
-
-    def __init__(self, jobs_min: int) -> None:
-        self._jobs_min = jobs_min
-        self._since = monotonic_seconds(), idle_seconds()
-
-    def has_room(self, busy: int) -> bool:
-        passed = monotonic_seconds() - self._since[0]
-        if busy >= self._jobs_min and passed < _WATCHED_S:
-            return False
-        idle = idle_seconds() - self._since[1]
-        self._since = monotonic_seconds(), idle_seconds()
-        return busy < self._jobs_min or idle > _IDLE_MIN * passed * cores()

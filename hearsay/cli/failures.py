@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import errno
-import signal
 import tempfile
 import traceback
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Final
 
-from hearsay.base.errors import ExitCode, HearsayError
+from hearsay.base.errors import HearsayError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.errors import HistoryError, UnwritableHistory
 
 
@@ -50,30 +47,3 @@ def _keep_traceback(error: BaseException) -> str:
     except OSError:
         return lines
     return file.name
-
-
-# --------------------------------------------------------------------------------------
-# The reaction of commands to Ctrl-C and SIGTERM.
-
-_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
-
-
-@contextmanager
-def interrupted_once() -> Iterator[None]:
-    """Raise ``KeyboardInterrupt`` at the first SIGINT or SIGTERM, and ignore later ones.
-
-    A signal may arrive twice: sent to this process, and again to its whole process group. The
-    second must not interrupt the command while it prints its results so far.
-    """
-
-    def interrupt(*_: object) -> None:
-        for number in _SIGNALS:
-            signal.signal(number, signal.SIG_IGN)
-        raise KeyboardInterrupt
-
-    before = {number: signal.signal(number, interrupt) for number in _SIGNALS}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)

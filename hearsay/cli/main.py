@@ -8,96 +8,22 @@ from __future__ import annotations
 
 import io
 import os
-import shlex
 import sys
 import threading
-from collections.abc import Mapping, Sequence
 from pkgutil import resolve_name
-from typing import Annotated, Any, Final, NoReturn
+from typing import Annotated, Final, NoReturn
 
 import typer
-from typer.core import TyperCommand, TyperGroup
 
-from hearsay.base.errors import ExitCode
 from hearsay.base.garbage_collection import collect_seldom
 from hearsay.base.kernel_cache import before_compiling, use_kernel_cache
-from hearsay.base.spelling import did_you_mean
-from hearsay.cli.help import help_of, usage_of
+from hearsay.cli.command_classes import CommandGroup, use_our_commands
 from hearsay.cli.init_ci import commands as beginning
 from hearsay.cli.inspecting import commands as looking
+from hearsay.cli.maelstrom_flags import translate
 from hearsay.cli.running import commands as running
 from hearsay.cli.streams import discard, outlive_readers
-from hearsay.runs.limits import check_number
 from hearsay.runs.system_table import SYSTEMS
-
-# What all commands have in common: their help, their limits on numbers, and mistyped names.
-
-
-def use_our_commands(part: typer.Typer) -> None:
-    """Make every command and group below ``part`` a ``CheckedCommand`` or a ``CommandGroup``."""
-    for command in part.registered_commands:
-        command.cls = CheckedCommand
-    for group in part.registered_groups:
-        if group.typer_instance is not None:
-            group.cls = CommandGroup
-            use_our_commands(group.typer_instance)
-
-
-class _Helpful:
-    """The methods that commands and groups share; they override Typer's."""
-
-    def get_usage(self, ctx: Any) -> str:
-        return usage_of(ctx)
-
-    def get_help(self, ctx: Any) -> str:
-        return help_of(ctx)
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        try:
-            return super().parse_args(ctx, args)  # type: ignore[misc, no-any-return]
-        except Exception as error:  # Typer does not export the class NoSuchOption.
-            if hasattr(error, "possibilities"):
-                refusal: Any = error
-                flags = [it for one in ctx.command.get_params(ctx) for it in one.opts if "--" in it]
-                ctx.fail(_no_such("option", refusal.option_name, flags))
-            raise
-
-
-class CheckedCommand(_Helpful, TyperCommand):
-    """A command that refuses numbers outside the limits of ``hearsay.runs.limits``."""
-
-    def invoke(self, ctx: Any) -> Any:
-        """Run the command; raise ``BadInput`` if a numeric option is out of range."""
-        for option in self.params:
-            value = ctx.params.get(option.name)
-            if isinstance(value, int | float) and not isinstance(value, bool):
-                check_number(option.opts[0].lstrip("-"), value)
-        return super().invoke(ctx)
-
-
-class CommandGroup(_Helpful, TyperGroup):
-    """A command that has subcommands."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Without arguments, print the help where a pager gets it; the usage is still wrong."""
-        if not args and not ctx.resilient_parsing:
-            typer.echo(help_of(ctx))
-            ctx.exit(ExitCode.BAD_INPUT)
-        return super().parse_args(ctx, args)
-
-    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Return the subcommand that ``args`` begin with; suggest one if there is none."""
-        if args[0] not in self.commands and not ctx.resilient_parsing:
-            ctx.fail(_no_such("command", args[0], [*self.commands, "--help"]))
-        return super().resolve_command(ctx, args)
-
-
-def _no_such(what: str, name: str, known: list[str]) -> str:
-    question = did_you_mean(name, known)
-    return f"No such {what} {name!r}{f'; {question}' if question else '.'}"
-
-
-# --------------------------------------------------------------------------------------
 
 USAGE: Final = 2
 INTERRUPTED: Final = 130
@@ -199,7 +125,7 @@ def _end(code: int) -> NoReturn:
         sys.stdout.flush()
     except OSError as error:
         # The verdict could not be printed, so the exit code must not be one.
-        from hearsay.base.errors import ExitCode
+        from hearsay.base.exit_codes import ExitCode
 
         if code != ExitCode.ENVIRONMENT:
             _tell(f"hearsay: cannot write to standard output: {error.strerror}")
@@ -209,62 +135,3 @@ def _end(code: int) -> NoReturn:
     last_resort.daemon = True
     last_resort.start()
     sys.exit(code)
-
-
-# --------------------------------------------------------------------------------------
-# Translate a command line that was written for Maelstrom, to tell its user our spelling.
-
-_SPELLINGS: Final[Mapping[str, tuple[str, str]]] = {
-    "-w": ("--workload", ""),
-    "--node-count": ("--nodes", ""),
-    "--time-limit": ("--time", ""),
-    "--nemesis": ("--faults", ""),
-    "--test-count": ("--repeat", ""),
-    "--consistency-models": ("--consistency-model", ""),
-    "--bin": ("--set", "bin="),
-    "--latency": ("--set", "latency="),
-    "--latency-dist": ("--set", "latency-dist="),
-    "--topology": ("--set", "topology="),
-    "--availability": ("--option", "availability="),
-    "--key-count": ("--option", "keys-active="),
-    "--max-txn-length": ("--option", "micro-max="),
-    "--max-writes-per-key": ("--option", "writes-per-key="),
-}
-"""For each flag of Maelstrom, our flag and what stands before the value."""
-
-_LOGS: Final = "a run keeps the nodes' logs and messages anyway"
-_LEFT_OUT: Final[Mapping[str, str]] = {
-    "--log-stderr": _LOGS,
-    "--log-net-send": _LOGS,
-    "--log-net-recv": _LOGS,
-    "--nemesis-interval": "a fault begins about every 5 s, or when a file for --schedule says",
-}
-
-
-def translate(arguments: Sequence[str]) -> list[str]:
-    """Return lines that give our command for the arguments of ``maelstrom``; none for others."""
-    if not arguments or arguments[0] not in ("run", "test"):
-        return []
-    words = list[str]()
-    remarks = list[str]()
-    rest = list(arguments[1:])
-    flags = {word.partition("=")[0] for word in rest}
-    if flags.isdisjoint({*_SPELLINGS, *_LEFT_OUT}):
-        return []
-    while rest:
-        word = rest.pop(0)
-        flag, equals, value = word.partition("=")
-        if flag not in _SPELLINGS and flag not in _LEFT_OUT:
-            words.append(word)
-            continue
-        if not equals:
-            value = rest.pop(0) if rest and not rest[0].startswith("-") else "VALUE"
-        if flag in _LEFT_OUT:
-            remarks.append(f"Leave out {flag}: {_LEFT_OUT[flag]}.")
-        else:
-            ours, prefix = _SPELLINGS[flag]
-            words += ours, prefix + value
-    if "--system" not in flags and "--set" in words:
-        words[:0] = "--system", "maelstrom"
-    command = shlex.join(("hearsay", "run", *words))
-    return ["That is Maelstrom's spelling. Here the command is:", f"  {command}", *remarks]

@@ -10,12 +10,10 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Final
 
-from rich.console import Console, ConsoleOptions, RenderResult
-from rich.markdown import Markdown, TableElement
-from rich.table import Table
-
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import did_you_mean
+from hearsay.cli.markdown import Page
 from hearsay.cli.terminal import Terminal, print_columns, print_text
 
 _PACKAGE: Final = Path(__file__).parents[1]
@@ -98,39 +96,3 @@ def _entry(name: str) -> str:
 def _title(page: Path) -> str:
     heading = re.search(r"^# (.*)", page.read_text(encoding="utf-8"), re.MULTILINE)
     return heading[1].replace("`", "'") if heading else ""
-
-
-# --------------------------------------------------------------------------------------
-# Lay out a page of Markdown for a terminal, without cutting anything off.
-
-_LINK: Final = re.compile(r"\[([^\[\]]+)\]\((?:\.\./)*([\w/-]+\.\w+|(?=#))(?:#[^)]*)?\)")
-_TERMS: Final = ("", "glossary.md", "reference.md")
-"""Links to these pages, or within a page, are too many to spell out."""
-
-
-class _WholeTable(TableElement):
-    """A table that folds a word which is wider than its column; rich would drop its end."""
-
-    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        for table in super().__rich_console__(console, options):
-            if isinstance(table, Table):
-                for column in table.columns:
-                    column.overflow = "fold"
-            yield table
-
-
-class Page(Markdown):
-    """A page in the terminal's own colours, with the targets of its links spelled out."""
-
-    elements = Markdown.elements | {"table_open": _WholeTable}
-
-    def __init__(self, text: str) -> None:
-        super().__init__(_LINK.sub(_spell_link, text), code_theme="ansi_dark", hyperlinks=False)
-
-
-def _spell_link(link: re.Match[str]) -> str:
-    text, file = link.groups()
-    if file in _TERMS or file in text:
-        return text
-    page = file.removesuffix(".md")
-    return f"{text} ({file})" if page == file else f"{text} (`hearsay docs {page}`)"

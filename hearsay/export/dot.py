@@ -16,7 +16,8 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_call, describe_outcome
 from hearsay.histories.op import Op
-from hearsay.report.cycles import boxes_of, names_in_cycle
+from hearsay.report.cycle_boxes import boxes_of
+from hearsay.report.cycles import names_in_cycle
 from hearsay.report.wording import abridger, elements_at_issue, visible
 
 TITLE_WIDTH: Final = 80

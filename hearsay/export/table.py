@@ -9,9 +9,9 @@ from typing import Any, TextIO
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.history import History
+from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.table import table_of, type_of
-from hearsay.histories.values import to_json
 
 
 def write_csv(history: History, file: TextIO) -> None:

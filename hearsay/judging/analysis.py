@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
 from msgspec import structs
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.causes import Cause
 from hearsay.checker.failover import check_failover, check_leader_named
 from hearsay.checker.metrics import Metric
 from hearsay.checker.outages import (
@@ -24,15 +22,15 @@ from hearsay.checker.outages import (
     without_failover,
 )
 from hearsay.checker.raft.life import ClusterLife, cluster_life
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
-from hearsay.histories.cluster.event import Event, Note, Opened, without_calls
+from hearsay.checker.verdict import Verdict, combine
+from hearsay.histories.cluster.event import Event, Opened, without_calls
 from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
-from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
+from hearsay.judging.harness_stalls import despite_stalls
 from hearsay.judging.inspector import Inspector, ask, inspect_run
 from hearsay.judging.judge import checks_of_journal, judge, judge_all
 from hearsay.judging.metrics import judge_limits, metrics_of
@@ -191,42 +189,3 @@ def checks_of(
         checker.name: partial(judge, checker, history, budget) for checker in checkers
     }
     return checks | checks_of_journal(events, history, traces)
-
-
-# --------------------------------------------------------------------------------------
-# Keep the time in which Hearsay itself did not run from breaking a bound in seconds.
-
-
-def despite_stalls(
-    judge: Callable[[History], Mapping[str, Verdict]], history: History, events: Iterable[Event]
-) -> dict[str, Verdict]:
-    """Return ``judge(history)``, but only with violations that remain without the stalls.
-
-    Nobody knows whether the nodes ran during a stall, so a violation must hold either way.
-    """
-    verdicts = dict(judge(history))
-    stalls = [
-        range(note.time - note.stalled_ns, note.time)
-        for note in events
-        if isinstance(note, Note) and note.stalled_ns
-    ]
-    if not stalls or not any(isinstance(verdict, Invalid) for verdict in verdicts.values()):
-        return verdicts
-
-    def shifted(time: Nanos) -> Nanos:
-        before = (min(max(0, time - stall.start), len(stall)) for stall in stalls)
-        return time if time == FOREVER else Nanos(time - sum(before))
-
-    ops = (
-        replace_fields(op, invoked=shifted(op.invoked), completed=shifted(op.completed))
-        for op in history.ops
-    )
-    faults = (
-        replace(it, began=shifted(it.began), ended=shifted(it.ended)) for it in history.faults
-    )
-    without = History(tuple(ops), tuple(faults), shifted(history.last_reads_from), history.initial)
-    for name, verdict in judge(without).items():
-        if isinstance(first := verdicts[name], Invalid) and not isinstance(verdict, Invalid):
-            why = f"{first.anomalies[0].explanation}; but Hearsay itself did not run for a while"
-            verdicts[name] = Inconclusive(Cause.SIDE_EFFECT, why)
-    return verdicts

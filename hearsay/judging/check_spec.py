@@ -12,9 +12,9 @@ import msgspec
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import load, names_code
 from hearsay.base.spelling import not_one_of
-from hearsay.checker.answers import FinalAnswersChecker
-from hearsay.checker.base import Checker, Model, has_values
+from hearsay.checker.base import Checker
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
+from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.functions import CheckerFunction, checkers_for
 from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -23,6 +23,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
     WeakerChecker,
 )
 from hearsay.checker.metrics import MetricLimit
+from hearsay.checker.model import Model, has_values
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_first_states
 from hearsay.checker.models.shortcuts import as_model
@@ -38,7 +39,7 @@ from hearsay.histories.formats.codecs.any import NilIsAbsent
 from hearsay.histories.formats.codecs.user_calls import UserCalls
 from hearsay.histories.history import History
 from hearsay.histories.values import freeze
-from hearsay.workloads.options import BadSetting
+from hearsay.workloads.errors import BadSetting
 from hearsay.workloads.peers import PeerTest, meant_by
 
 if TYPE_CHECKING:

@@ -13,9 +13,10 @@ from itertools import combinations
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from hearsay.checker.anomalies import visible_at
+from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.answers import STRIKING_NS
-from hearsay.checker.linearizability.explanation.phrases import FROM_NOWHERE, FROM_THE_FUTURE, Acts
+from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.linearizability.explanation.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.beginning import first_seen
 from hearsay.histories.call import Add, Append, Ok, Read, Txn, Value, Write
@@ -25,14 +26,12 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import (
-    by_number,
     describe_duration,
     format_count,
     how_often,
-    join_names,
-    list_names,
     seconds,
 )
+from hearsay.judging.fault_context import died_restarting, faults_of, latest_hit, shifted_by
 
 
 class Diagnosis(NamedTuple):
@@ -328,72 +327,3 @@ def _was_stopped_between(fault: FaultWindow, earlier: Op, op: Op) -> bool:
 def _has_written(op: Op) -> bool:
     steps = op.call.micro if isinstance(op.call, Txn) else (op.call,)
     return isinstance(op.outcome, Ok) and any(isinstance(s, Add | Append | Write) for s in steps)
-
-
-# --------------------------------------------------------------------------------------
-# Say what the faults of a run did to a node around a given moment.
-
-
-def faults_of(faults: Sequence[FaultWindow], node: str, at: int) -> str:
-    """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
-    return " and ".join(
-        f"{what} ({fault.kind} since {seconds(fault.began)})"
-        for fault in faults
-        if fault.began <= at <= fault.ended and (what := _suffered(fault, node))
-    )
-
-
-def shifted_by(faults: Sequence[FaultWindow]) -> set[str]:
-    """Return the nodes whose clocks a fault has shifted, so that their own times are unreliable."""
-    return {
-        node
-        for fault in faults
-        if effects_of(fault.kind) & Effect.SHIFTS_CLOCK
-        for node in fault.nodes
-    }
-
-
-def died_restarting(faults: Sequence[FaultWindow], node: str, booted: int, at: int) -> str:
-    """Name the fault that stopped ``node`` between its last known start and its death, or ""."""
-    crash = latest_hit(faults, Effect.ENDS_PROCESS, node, at, since=booted)
-    return crash and f"{node} died while restarting after a fault ({crash})"
-
-
-def hits(
-    faults: Sequence[FaultWindow], effect: Effect, node: str, since: int, until: int
-) -> list[FaultWindow]:
-    """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
-    return [
-        fault
-        for fault in faults
-        if node in fault.nodes and since <= fault.began <= until and effects_of(fault.kind) & effect
-    ]
-
-
-def latest_hit(
-    faults: Sequence[FaultWindow], effect: Effect, node: str, at: int, since: int = 0
-) -> str:
-    """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
-    found = hits(faults, effect, node, since, at)
-    return f"{found[-1].kind} at {seconds(found[-1].began)}" if found else ""
-
-
-def _suffered(fault: FaultWindow, node: str) -> str:
-    """Describe what a fault did to a node, as in "n0 heard nothing from n1"; "" if nothing."""
-    deaf = {source for source, target in fault.cuts if target == node}
-    mute = {target for source, target in fault.cuts if source == node}
-    if both := deaf & mute:
-        return f"{node} had no connection to {_names(both)}"
-    if deaf:
-        return f"{node} heard nothing from {_names(deaf)}"
-    if mute:
-        return f"{_names(mute)} heard nothing from {node}"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
-        return f"the clock of {node} was wrong"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.PAUSES_PROCESS:
-        return f"{node} was paused"
-    return ""
-
-
-def _names(nodes: set[str]) -> str:
-    return join_names(sorted(nodes, key=by_number)) if len(nodes) <= 4 else list_names(nodes)

@@ -16,8 +16,9 @@ from typing import Final, Self
 from hearsay.histories.beginning import first_seen
 from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.codec import Codec, HistoryEntry, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import Codec, Unreadable, Vocabulary
 from hearsay.histories.formats.codec import Reading as Exchanged
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.operations import assemble
 from hearsay.histories.formats.read import Reading
 from hearsay.histories.history import History

@@ -26,7 +26,8 @@ from hearsay.histories.journal import read_polls
 from hearsay.histories.quantities import by_number, join_names
 from hearsay.judging.judge import run_guarded
 from hearsay.runs.record import RunRecord
-from hearsay.runs.store import RunDirectory, broken_seals
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.trace_digests import broken_seals
 
 UNDECIDED: Final = "no invariant was exercised: nothing that the nodes told could break one"
 
@@ -149,10 +150,6 @@ def _unused(traces: Mapping[str, PartialTrace]) -> Iterator[str]:
 def _silent(nodes: Sequence[str], traces: Mapping[str, PartialTrace]) -> Iterator[str]:
     if silent := [node for node in nodes if node not in traces or not traces[node].steps]:
         yield f"{join_names(silent)} wrote no trace"
-
-
-# --------------------------------------------------------------------------------------
-# Check the invariants of a replicated log by the evidence that any system's run has stored.
 
 
 def judge_invariants(

@@ -13,7 +13,8 @@ from hearsay.campaign.jobs import Shrink, WorkerSettings
 from hearsay.campaign.simulator import Simulator, SmallRun
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Verdict, signatures
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.exploration.explorers import explorer_of, plan_of
 from hearsay.lab.exploration.swarm import draw_plan

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from hearsay.base.errors import ExitCode, worst
+from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.checker.base import Budget
 from hearsay.checker.metrics import LIMIT_EXCEEDED
 from hearsay.checker.outages import Impact

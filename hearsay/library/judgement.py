@@ -9,11 +9,13 @@ from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from hearsay.base.errors import BadInput, ExitCode, ReportError
+from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import replace_file, writing
 from hearsay.checker.metrics import Metric
+from hearsay.checker.signature import signatures
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine, signatures
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -182,7 +184,7 @@ class Judgement:
         yield from self.report_lines()
 
     def _page(self) -> str:
-        from hearsay.report.writing import render_history
+        from hearsay.report.history_report import render_history
 
         return render_history(
             self.history,

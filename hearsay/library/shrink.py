@@ -16,8 +16,9 @@ from typing import Final, Self
 
 from msgspec import structs
 
-from hearsay.base import files
-from hearsay.base.errors import EnvironmentFailure, ExitCode, HearsayError
+from hearsay.base import mounts
+from hearsay.base.errors import EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import replace_file, writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import monotonic_seconds
@@ -40,14 +41,8 @@ from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.workers import Pool, WorkerEnded
 from hearsay.shrinking.candidate import Candidate, Symptom
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
-from hearsay.shrinking.search import (
-    LiveSearch,
-    LiveTrial,
-    TrialCounts,
-    stored_verdicts,
-    symptom_of,
-    wanted_anomalies,
-)
+from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
+from hearsay.shrinking.target_failure import stored_verdicts, symptom_of, wanted_anomalies
 from hearsay.system_under_test.system import overrides
 
 SECONDS: Final = 1500.0
@@ -327,7 +322,7 @@ def _try(original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial) ->
     else:
         outcome = replace(_outcome_of(made, anomaly), seconds=monotonic_seconds() - began)
     if outcome.run is None:
-        files.remove(store.root)
+        mounts.remove(store.root)
     return outcome
 
 
@@ -378,7 +373,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
     # A folder is locked before anything is put into it.
     for left in {path.parent for path in store.root.glob(f"{_SCRATCH}*/*")}:
         with suppress(OSError), _lock(left):
-            files.remove(left)
+            mounts.remove(left)
     with writing(store.root):
         store.make_folder(store.root)
         scratch = Path(tempfile.mkdtemp(prefix=_SCRATCH, dir=store.root)).resolve()
@@ -387,7 +382,7 @@ def _scratch(store: RunStore) -> Iterator[Path]:
         with _lock(scratch):
             yield scratch
     finally:
-        files.remove(scratch)
+        mounts.remove(scratch)
 
 
 @contextmanager

@@ -7,44 +7,26 @@ import copy
 import resource
 import signal
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from collections.abc import Callable
+from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
-from pathlib import Path
-from typing import Any, Final, TypeVar
 
-import msgspec
-
-from hearsay.base.errors import BadOption, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadOption, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import replace_file
-from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in, watched
+from hearsay.base.loop_errors import LoopErrors
+from hearsay.base.mistakes import blaming, mistake_in, watched
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive
-from hearsay.base.tasks import LoopErrors, in_background
 from hearsay.base.wall_clock import RunClock, pause
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.linearizability.check import LinearizabilityChecker
-from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
-from hearsay.checker.models.shortcuts import watching
-from hearsay.checker.verdict import Anomaly, ForeignCall
-from hearsay.driver.driver import Driver, Phase
-from hearsay.histories.cluster.event import (
-    Completed,
-    Down,
-    Event,
-    Invoked,
-    Leading,
-    LogSize,
-    Note,
-    Observation,
-    ProxyPort,
-    Up,
-)
-from hearsay.histories.journal import JournalWriter, append_poll, decode_event, encode_event
+from hearsay.driver.driver import Driver
+from hearsay.histories.cluster.event import Note
+from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.live.executor import LiveRun, Watcher
-from hearsay.live.run_loop import run_in_loop
+from hearsay.live.observer import Observer
+from hearsay.live.online_check import StopOnViolation, monitor_for
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
@@ -54,11 +36,10 @@ from hearsay.planning.faults import left_out
 from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import on_network
 from hearsay.runs.options import RunOptions
-from hearsay.runs.store import RunDirectory, seal
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.trace_digests import seal
 from hearsay.runs.workload_file import clients_of
 from hearsay.system_under_test.definition import recovery_timeout_s
-from hearsay.system_under_test.hosts.isolation import Tell, isolated
-from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.processes.errors import LiveError, SideEffect
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
@@ -279,215 +260,3 @@ async def _interruptible(live: LiveRun) -> str | None:
     finally:
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, lambda: None)
-
-
-# --------------------------------------------------------------------------------------
-# Record for the report which nodes run, which one leads, and when their logs grow.
-
-LOOK_INTERVAL_S: Final = 0.005
-"""The resolution of the stamps.  A look costs the same however much the nodes have logged."""
-
-LEADER_INTERVAL_S: Final = 0.25
-
-
-class Observer:
-    """Appends what changes at the nodes of ``system`` to the file ``path``."""
-
-    def __init__(self, system: LiveSystem, path: Path, now: Callable[[], Nanos]) -> None:
-        self._system = system
-        self._path = path
-        self._now = now
-        self._running: frozenset[str] = frozenset()
-        self._sizes: dict[str, int] = {}
-        self._leader = ""
-        self._never_named_leader: bool | None = None
-        """True if the system's ``leader`` was asked, always in vain."""
-
-    @asynccontextmanager
-    async def watching_nodes(self) -> AsyncIterator[None]:
-        """Watch processes and logs; enter this before the nodes start, and leave it after them."""
-        ports = self._system.proxy_ports().items()
-        self._write(*(ProxyPort(self._now(), node, port) for port, node in ports))
-        try:
-            async with _repeating(self.look, LOOK_INTERVAL_S):
-                yield
-        finally:
-            await self.look()
-
-    @asynccontextmanager
-    async def watching_leader(self, tell: Callable[[str], None]) -> AsyncIterator[None]:
-        """Ask the system now and then which node leads, and ``tell`` each answer."""
-        async with _repeating(partial(self.ask, tell), LEADER_INTERVAL_S):
-            yield
-
-    async def look(self) -> None:
-        running = frozenset(filter(self._system.nodes.runs, self._system.names))
-        sizes = self._system.logs.sizes()
-        now = self._now()
-        self._write(
-            *(Up(now, node) for node in sorted(running - self._running)),
-            *(LogSize(now, n, size) for n, size in sizes.items() if size != self._sizes.get(n, 0)),
-            *(Down(now, node) for node in sorted(self._running - running)),
-        )
-        self._running, self._sizes = running, sizes
-
-    async def ask(self, tell: Callable[[str], None]) -> None:
-        system = self._system
-        if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
-            tell(system.polling.leader() or "")
-            return
-        tell(leader := await system.guarded.presumed_leader(system.nodes.all))
-        self._never_named_leader = not leader and self._never_named_leader is not False
-        if leader != self._leader:
-            self._leader = leader
-            self._write(Leading(self._now(), leader))
-
-    def complaints(self) -> Iterator[Note]:
-        """Say which of the system's methods never gave a useful answer."""
-        for text in self._system.polling.complaints():
-            yield Note(time=self._now(), text=text, topic="polls")
-        if self._never_named_leader:
-            yield Note(time=self._now(), text="leader() never named a node", topic="leader")
-
-    def _write(self, *observations: Observation) -> None:
-        if observations:
-            # No verdict depends on this file, and the journal reports a full disk.
-            with suppress(OSError), self._path.open("ab") as file:
-                file.write(msgspec.json.Encoder().encode_lines(observations))
-
-
-@asynccontextmanager
-async def _repeating(
-    step: Callable[[], Coroutine[Any, Any, None]], seconds: float
-) -> AsyncIterator[None]:
-    async def repeat() -> None:
-        while True:
-            await step()
-            await pause(seconds)
-
-    task = in_background(repeat())
-    try:
-        yield
-    finally:
-        task.cancel()
-        await asyncio.wait([task])
-
-
-# --------------------------------------------------------------------------------------
-# Make a live run in the namespaces that hosts need, and watch it from outside.
-
-Answer = TypeVar("Answer")
-
-_SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108  No file is made there.
-
-
-def run_isolated(
-    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher, directory: Path
-) -> Answer:
-    """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.
-
-    ``directory`` is that of the run.
-    """
-
-    def work(tell: Tell) -> Answer:
-        # Programs name shared memory after process IDs, which are the same in parallel runs.
-        if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
-            linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
-        return run_in_loop(live(Reporter(tell)))
-
-    return isolated(work, partial(pass_on, watcher))
-
-
-def pass_on(watcher: Watcher, news: bytes | tuple[Phase, Nanos]) -> None:
-    """Tell ``watcher`` what a ``Reporter`` has told."""
-    if isinstance(news, bytes):
-        watcher.saw(decode_event(news))
-    else:
-        watcher.enter_phase(*news)
-
-
-@dataclass(frozen=True, slots=True)
-class Reporter:
-    """A watcher that tells another process what it sees."""
-
-    tell: Tell
-
-    def saw(self, event: Event) -> None:
-        self.tell(encode_event(event))  # Not every class of a user's calls can be pickled.
-
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        self.tell((phase, over))
-
-
-# --------------------------------------------------------------------------------------
-# Stop a live run at its first violation (``hearsay run --stop-on-violation``).
-
-STATES_MAX = 20_000
-"""The linearizability check may try at most this many states for each new answer.
-
-The limit is small because the run is blocked during the check.
-"""
-
-
-def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:
-    """Return a monitor that checks linearizability while a workload runs.
-
-    Raises:
-        BadInput: None of ``checkers`` checks linearizability.
-    """
-    for checker in checkers:
-        if isinstance(checker, LinearizabilityChecker):
-            return LinearizabilityMonitor(checker.model, Budget(states_max=STATES_MAX))
-    raise BadOption("--stop-on-violation", f"{workload} cannot be checked during the run")
-
-
-class StopOnViolation:
-    """A watcher that stops the run when a monitor finds a violation.
-
-    Attributes:
-        mistake: The mistake in a user's model that stopped the run, if one did.
-    """
-
-    def __init__(
-        self,
-        watcher: Watcher,
-        monitor: LinearizabilityMonitor[Any],
-        stop: Callable[[str], None],
-    ) -> None:
-        """Pass events on to ``watcher``; call ``stop`` with the reason at the first violation."""
-        self._watcher = watcher
-        self._monitor: LinearizabilityMonitor[Any] | None = monitor
-        self._stop = stop
-        self.mistake: UserCodeFailed | None = None
-
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        self._watcher.enter_phase(phase, over)
-
-    def saw(self, event: Event) -> None:
-        self._watcher.saw(event)
-        if self._monitor is None:
-            return
-        try:
-            anomaly = watching(self._monitor.model, partial(self._judge, self._monitor, event))
-        except ForeignCall:
-            # The model does not know this call.  The final check will say so; until then the run
-            # goes on without a monitor.
-            self._monitor = None
-            return
-        except UserCodeFailed as mistake:
-            self._monitor, self.mistake = None, mistake
-            self._stop(str(mistake))
-            return
-        if anomaly is not None:
-            self._monitor = None
-            self._stop(f"stopped at a violation: {anomaly.explanation}")
-
-    @staticmethod
-    def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
-        match event:
-            case Invoked(process=process, call=call, time=time):
-                return monitor.record_invocation(process, call, time)
-            case Completed(process=process, outcome=outcome, time=time):
-                return monitor.record_completion(process, outcome, time)
-            case _:
-                return None

@@ -24,15 +24,16 @@ from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.links.links import Links, Network, NodeViews, Proxies
-from hearsay.nemesis.links.maelstrom.station import Stations
+from hearsay.nemesis.links.links import Links
+from hearsay.nemesis.links.maelstrom.network import Stations
+from hearsay.nemesis.links.network import Network, NodeViews, Proxies
 from hearsay.nemesis.links.switch.hosts import Hosts
 from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.parts import Parts
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import OUTPUT
 from hearsay.system_under_test.nodes.logs import LogFollower, LogWatch
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes

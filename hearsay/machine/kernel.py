@@ -20,7 +20,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from hearsay.base import files
+from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import cores, user_cache
 from hearsay.histories.quantities import join_names
@@ -136,12 +136,12 @@ def _workshop(home: Path, progress: Progress) -> Iterator[Path]:
     with (home / "lock").open("w") as lock:
         progress("waiting for other builds", None)
         fcntl.flock(lock, fcntl.LOCK_EX)
-        files.remove(folder := home / "build")  # A build that was killed leaves it behind.
+        mounts.remove(folder := home / "build")  # A build that was killed leaves it behind.
         folder.mkdir()
         try:
             yield folder
         finally:
-            files.remove(folder)
+            mounts.remove(folder)
 
 
 def _unpacked(archive: Path, tree: Path) -> Path:

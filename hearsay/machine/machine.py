@@ -28,7 +28,7 @@ from typing import IO, Any, Final, Self
 import msgspec
 from msgspec import Struct, structs
 
-from hearsay.base import files
+from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import digest_of, writing
 from hearsay.base.garbage_collection import collect_seldom
@@ -304,7 +304,7 @@ def _digests(opened: Path) -> dict[str, str]:
 def _tidy_up(directory: Path) -> None:
     for name in (JOB, NEWS, INTERRUPT, _OPENED):
         (directory / name).unlink(missing_ok=True)
-    files.remove(directory / ".machine")
+    mounts.remove(directory / ".machine")
     with suppress(OSError):
         if not (directory / OUTPUT).stat().st_size:
             (directory / OUTPUT).unlink()
@@ -341,10 +341,6 @@ def _require_good_end(last: dict[str, Any], job: MachineJob, directory: Path) ->
         raise error
     if "answer" not in last and job.until_ns == FOREVER:
         raise EnvironmentFailure(f"Hearsay ended in the machine {at}; see {directory / OUTPUT}")
-
-
-# --------------------------------------------------------------------------------------
-# Inside the machine.
 
 
 def work() -> None:

@@ -29,10 +29,11 @@ from hearsay.workloads.generators.base import (
     Repeat,
     Stagger,
     TimeLimit,
-    draws_from,
     once,
 )
-from hearsay.workloads.generators.combinators import Scripted, UntilOk
+from hearsay.workloads.generators.combinators import UntilOk
+from hearsay.workloads.generators.rng import draws_from
+from hearsay.workloads.generators.scripted import Scripted
 
 
 def driver_of(

@@ -34,7 +34,7 @@ from hearsay.system_under_test.definition import (
     require_complete,
     with_settings,
 )
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.system import System, overrides
 
 

@@ -15,19 +15,13 @@ on the right, and the one that closes the cycle leads back up on the left::
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from html import escape
-from itertools import accumulate, groupby, product
-from typing import Final, NamedTuple
+from itertools import accumulate
+from typing import Final
 
 from hearsay.checker.verdict import Anomaly, Dependency
-from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import Append, Ok, Poll, Read, Send, Write
-from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_call, describe_key, describe_value
-from hearsay.histories.op import Op
-from hearsay.histories.quantities import format_count
+from hearsay.report.cycle_boxes import Box, boxes_of
 from hearsay.report.wording import shorten, visible
 
 STEPS_MAX: Final = 100
@@ -171,145 +165,3 @@ def _cut(line: str) -> str:
     line = visible(line)
     half = _LINE_MAX // 2
     return line if len(line) <= _LINE_MAX else f"{line[: half - 1]}…{line[-half:]}"
-
-
-# --------------------------------------------------------------------------------------
-# Find the steps of two transactions that a dependency leads from and to, and word them.
-
-_STEPS_WHOLE_MAX: Final = 6
-"""A longer transaction is cut down to the steps that its arrows touch."""
-
-_ELEMENTS_WHOLE_MAX: Final = 5
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Box:
-    """One transaction of a cycle, as lines of text: its title, and then its steps.
-
-    Attributes:
-        entered: The line at which the arrow from the transaction before it ends.
-        left: The line at which ``edge``, the arrow to the next transaction, begins.  The order of
-            processes and of real time concerns a whole transaction, so its arrows touch line 0.
-    """
-
-    lines: tuple[str, ...]
-    entered: int
-    left: int
-    edge: Dependency
-
-
-def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str]) -> list[Box]:
-    """Return a box for each transaction of ``cycle``; ``names`` has their names, by op index.
-
-    Raises:
-        KeyError: The cycle names an operation that is not in ``history``.
-    """
-    ops = [history.op(edge.earlier) for edge in cycle]
-    steps = [list(_steps(op)) for op in ops]
-    ends = [_ends(edge, steps[at], steps[(at + 1) % len(ops)]) for at, edge in enumerate(cycle)]
-    boxes = []
-    for at, (op, edge) in enumerate(zip(ops, cycle, strict=True)):
-        entered, left = ends[at - 1][1], ends[at][0]
-        # A read is worded with the elements that it saw or missed, by the arrows that touch it.
-        about = {(entered, ends[at - 1][0]), (left, ends[at][1])}
-        unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
-        where = f" at {op.node}" if op.node else ""
-        lines: list[tuple[_Step | None, str]] = [
-            (None, f"{names[op.index]}: op {op.index}, process {op.process}{where}{unknown}")
-        ]
-        is_short = len(steps[at]) <= _STEPS_WHOLE_MAX
-        shown = set(steps[at]) if is_short else {entered, left}
-        for is_shown, group in groupby(steps[at], shown.__contains__):
-            run = list(group)
-            if is_shown or len(run) == 1:
-                for step in run:
-                    written = sorted(b.written for a, b in about if a == step and b and b.written)
-                    lines.append((step, _describe(step, written)))
-            else:
-                lines.append((run[0], f"... {format_count(len(run), 'more step')}"))
-        places, texts = zip(*lines, strict=True)
-        boxes.append(
-            Box(lines=texts, entered=places.index(entered), left=places.index(left), edge=edge)
-        )
-    return boxes
-
-
-class _Step(NamedTuple):
-    """A step of a transaction, with what it wrote or read in printed form."""
-
-    number: int
-    key: str
-    text: str
-    written: str = ""
-    seen: tuple[str, ...] | None = None
-    is_list: bool = False
-    offset: int | None = None
-
-
-def _steps(op: Op) -> Iterator[_Step]:
-    answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
-    for number, call in enumerate(steps_of(op.call)):
-        step = _Step(number, describe_key(call.key), describe_call(call))
-        match call:
-            case Write(value=value) | Append(element=value):
-                step = step._replace(written=describe_value(value), is_list=type(call) is Append)
-            case Send(element=value):
-                offset = next(answers, None)
-                step = step._replace(written=describe_value(value), is_list=True)
-                if isinstance(offset, int):
-                    step = step._replace(offset=offset, text=f"{step.text} -> offset {offset}")
-            case Read() | Poll() if isinstance(op.outcome, Ok):
-                answer = next(answers, None)
-                values = answer if isinstance(answer, tuple) else (answer,)
-                seen = tuple(map(describe_value, values[1::2] if type(call) is Poll else values))
-                step = step._replace(seen=seen, is_list=isinstance(answer, tuple))
-            case _:
-                pass
-        yield step
-
-
-def _ends(
-    edge: Dependency, earlier: Sequence[_Step], later: Sequence[_Step]
-) -> tuple[_Step | None, _Step | None]:
-    """Return the steps at which ``edge`` begins and ends; ``None`` means the whole transaction."""
-    writes, overwrites = (
-        [step for step in steps if step.key == edge.key and step.written]
-        for steps in (earlier, later)
-    )
-    reads, later_reads = (
-        [step for step in steps if step.key == edge.key and step.seen is not None]
-        for steps in (earlier, later)
-    )
-    # In a list, the first append follows the others' elements; a register shows its last write.
-    if overwrites and not overwrites[0].is_list:
-        overwrites.reverse()
-    read_from = [(w, r) for r, w in product(later_reads, writes[::-1]) if _shows(r, w)]
-    match edge.kind:
-        case "wr":
-            pairs = read_from
-        case "rw":
-            pairs = [(r, w) for r, w in product(reads, overwrites) if not _shows(r, w)]
-        case "ww":
-            replaced = [w for w, _ in read_from if not w.is_list]
-            pairs = [
-                (one, other)
-                for one, other in product([*replaced, *writes[::-1]], overwrites)
-                if one.offset is None or other.offset is None or one.offset < other.offset
-            ]
-        case _:
-            pairs = []
-    return pairs[0] if pairs else (None, None)
-
-
-def _shows(read: _Step, write: _Step) -> bool:
-    return write.written in (read.seen or ())
-
-
-def _describe(step: _Step, about: Sequence[str]) -> str:
-    """Word a step; a read says whether it has the values ``about``."""
-    if step.seen is None:
-        return step.text
-    value = excerpt(step.seen, about, _ELEMENTS_WHOLE_MAX)
-    text = f"{step.text} -> [{value}]" if step.is_list else f"{step.text} -> {value}"
-    absent = " or ".join(each for each in about if each not in step.seen)
-    return f"{text}{' without' if step.is_list else ', not'} {absent}" if absent else text

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from hearsay.checker.anomalies import visible_at
+from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
@@ -15,7 +15,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
 from hearsay.judging.messages import NO_MESSAGES, Messages
-from hearsay.report.log import Excerpt, LogLine
+from hearsay.report.node_logs import Excerpt, LogLine
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,8 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import format_count, list_names, seconds
 from hearsay.judging.diagnosis import lost_addition
 from hearsay.report.data import AnomalySpan, Story, failing_keys, keys_in, span_of
-from hearsay.report.log import LogLine, NodeLogs, of_journal, of_message, of_processes, of_trace
+from hearsay.report.log import of_journal, of_message, of_processes, of_trace
+from hearsay.report.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import abridger, describe_answer, describe_call, elements_at_issue
 from hearsay.runs.store import RunDirectory
 

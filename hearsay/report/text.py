@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import groupby
-from os.path import commonprefix
 from string import digits
 from typing import Final, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.fault_outcomes import fates
 from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
-from hearsay.checker.two_logs import ShownEntry, TwoLogs
-from hearsay.checker.vacuity import fates
+from hearsay.checker.signature import signature_of
 from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
@@ -23,13 +21,13 @@ from hearsay.checker.verdict import (
     Verdict,
     by_time,
     combine,
-    signature_of,
 )
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
 from hearsay.histories.quantities import format_count, join_names
+from hearsay.report.log_diff import log_lines
 from hearsay.report.wording import (
     abridger,
     as_sentence,
@@ -290,86 +288,3 @@ def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
     # Do not cut inside a number: the remaining digits would look like a different number.
     first = line[: width_max - end - len(" ... ")].rstrip(digits)
     return f"{first.rstrip()} ... {line[-end:].lstrip(digits).lstrip(', ')}"
-
-
-# --------------------------------------------------------------------------------------
-# Set the excerpts of two logs side by side, for the report and for the terminal.
-
-_DIGEST_MAX: Final = 8
-
-
-@dataclass(frozen=True, slots=True)
-class LogCell:
-    """One entry in words: "term 3" and "5fa1c0de"; both are empty if it is not shown."""
-
-    term: str = ""
-    digest: str = ""
-    is_absent: bool = False
-
-    def __str__(self) -> str:
-        return f"{self.term}  {self.digest}".rstrip()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogRow:
-    """The entries of both logs at one index; ``remark`` compares them.
-
-    ``index`` is "..." in a row that stands for entries that are left out.
-    """
-
-    index: str
-    left: LogCell = LogCell()
-    right: LogCell = LogCell()
-    remark: str = ""
-    is_marked: bool = False
-
-
-def log_rows(logs: TwoLogs) -> Iterator[LogRow]:
-    """Yield a row for each index that either excerpt has, and mark the first difference."""
-    left, right = ({e.index: e for e in log.entries} for log in (logs.left, logs.right))
-    before = None
-    for index in sorted({*left, *right, logs.differs_at}):
-        if before is not None and index > before + 1:
-            yield LogRow(index="...")
-        before = index
-        one = left.get(index)
-        other = right.get(index)
-        is_marked = index == logs.differs_at
-        yield LogRow(
-            index=str(index),
-            left=_cell(one, other, is_marked=is_marked),
-            right=_cell(other, one, is_marked=is_marked),
-            remark="first difference" if is_marked else _compare(one, other),
-            is_marked=is_marked,
-        )
-
-
-def log_lines(logs: TwoLogs) -> list[str]:
-    """Return both logs as the lines of a table, with a head."""
-    table = [("index", logs.left.label, logs.right.label, "")] + [
-        (row.index, str(row.left), str(row.right), f"{'<- ' if row.is_marked else ''}{row.remark}")
-        for row in log_rows(logs)
-    ]
-    widths = [max(len(row[column]) for row in table) for column in range(3)]
-    return [
-        f"{index:>{widths[0]}}  {left:{widths[1]}} | {right:{widths[2]}}  {remark}".rstrip()
-        for index, left, right, remark in table
-    ]
-
-
-def _cell(entry: ShownEntry | None, beside: ShownEntry | None, *, is_marked: bool) -> LogCell:
-    if entry is None:
-        return LogCell("no entry", is_absent=True) if is_marked else LogCell()
-    digest, start = entry.digest, 0
-    if beside is not None and beside.digest != digest:
-        # Digests that begin alike must not look equal once they are cut.
-        shared = len(commonprefix((digest, beside.digest)))  # noqa: RUF071  These are no paths.
-        start = shared - _DIGEST_MAX // 2 if shared >= _DIGEST_MAX else 0
-    end = start + _DIGEST_MAX
-    return LogCell(f"term {entry.term}", f"{'…' if start else ''}{digest[start:end]}")
-
-
-def _compare(one: ShownEntry | None, other: ShownEntry | None) -> str:
-    if one is None or other is None:
-        return ""
-    return "same" if one == other else "different"

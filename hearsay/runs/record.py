@@ -7,7 +7,7 @@ from typing import Any, Final
 from msgspec import Struct, field
 
 from hearsay.runs.options import RunOptions
-from hearsay.workloads.generators.combinators import ScriptedCall
+from hearsay.workloads.generators.scripted import ScriptedCall
 
 SCHEMA_VERSION: Final = 2
 

@@ -73,8 +73,6 @@ def _open(path: Path) -> IO[bytes]:
         raise UnreadableHistory(str(path), error.strerror or str(error)) from error
 
 
-# --------------------------------------------------------------------------------------
-
 STANDARD_INPUTS: Final = ("-", str(STANDARD_INPUT))
 
 

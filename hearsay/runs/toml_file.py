@@ -10,7 +10,7 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
-from hearsay.histories.errors import Field, misfit_of
+from hearsay.histories.validation import Field, misfit_of
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 
 Value = TypeVar("Value")

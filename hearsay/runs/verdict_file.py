@@ -9,11 +9,13 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json, replace_file
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.metrics import NO_METRICS, Metric
+from hearsay.checker.signature import by_signature, signatures
 from hearsay.checker.verdict import (
     Anomaly,
     Inconclusive,
@@ -22,9 +24,7 @@ from hearsay.checker.verdict import (
     Observations,
     Valid,
     Verdict,
-    by_signature,
     combine,
-    signatures,
 )
 
 SCHEMA_VERSION: Final = 1

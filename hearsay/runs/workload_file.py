@@ -19,7 +19,7 @@ from hearsay.base.errors import BadOption
 from hearsay.base.loading import load
 from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
 from hearsay.base.spelling import not_one_of
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
 from hearsay.runs.options import RunOptions
@@ -28,7 +28,8 @@ from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
 from hearsay.workloads.client_options import ClientOptions
-from hearsay.workloads.options import BadSetting, Setting, UnknownWorkload, with_settings
+from hearsay.workloads.errors import BadSetting, UnknownWorkload
+from hearsay.workloads.options import Setting, with_settings
 from hearsay.workloads.peers import meant_by
 from hearsay.workloads.shapes import shapes_of
 

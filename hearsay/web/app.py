@@ -9,30 +9,29 @@ from typing import Final
 from urllib.parse import urlencode
 
 from starlette.applications import Starlette
-from starlette.datastructures import MutableHeaders, QueryParams
+from starlette.datastructures import QueryParams
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import (
     FileResponse,
     HTMLResponse,
-    PlainTextResponse,
     Response,
     StreamingResponse,
 )
 from starlette.routing import Route
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from hearsay.base.errors import BadInput
-from hearsay.base.own_pages import objection_to
 from hearsay.campaign.summary import Summary, read_summary
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.runs.index import WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.web.pages import compare_runs, file_of, lines_of, page_of
+from hearsay.web.pages import compare_runs, page_of
 from hearsay.web.progress import events_of, is_under_way
 from hearsay.web.rendering import render, static
+from hearsay.web.security import STORED_POLICY, Guard
+from hearsay.web.store_files import file_of, lines_of
 
 RUNS_A_PAGE: Final = 50
 CAMPAIGNS_MAX: Final = 200
@@ -210,59 +209,3 @@ def _problem(_: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     page = render("problem.html", here="", store="", problem=error.detail)
     return HTMLResponse(page.encode("utf-8", "xmlcharrefreplace"), error.status_code)
-
-
-# --------------------------------------------------------------------------------------
-# Keep the web pages read-only and local to this machine, and forbid foreign scripts.
-
-POLICY: Final = (
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"
-    " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
-)
-STORED_POLICY: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
-"""The Content-Security-Policy for stored HTML files: a sandbox, cut off from this site's origin."""
-
-_HEADERS: Final = {
-    "x-content-type-options": "nosniff",
-    "referrer-policy": "no-referrer",
-    "cross-origin-opener-policy": "same-origin",
-    "cross-origin-resource-policy": "same-origin",
-    "cache-control": "no-store",
-}
-
-
-class Guard:
-    """Middleware that refuses cross-site requests, and all methods except GET and HEAD.
-
-    It adds the security headers to every response.
-    """
-
-    def __init__(self, app: ASGIApp) -> None:
-        self._app = app
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http":
-            await self._app(scope, receive, send)
-            return
-
-        async def guarded(message: Message) -> None:
-            if message["type"] == "http.response.start":
-                headers = MutableHeaders(scope=message)
-                headers.setdefault("content-security-policy", POLICY)
-                for name, value in _HEADERS.items():
-                    headers[name] = value
-            await send(message)
-
-        refusal = _refusal(scope)
-        app = self._app if refusal is None else refusal
-        await app(scope, receive, guarded)
-
-
-def _refusal(scope: Scope) -> PlainTextResponse | None:
-    objection = objection_to(scope)
-    if objection is not None:
-        status, reason = objection
-        return PlainTextResponse(reason, status)
-    if scope["method"] not in {"GET", "HEAD"}:
-        return PlainTextResponse("These pages are read-only.", 405)
-    return None

@@ -8,7 +8,7 @@ from typing import Final
 from jinja2 import Environment
 
 from hearsay.histories.quantities import describe_duration
-from hearsay.report import page
+from hearsay.report import templating
 
 STYLE: Final = "hearsay.css"
 
@@ -20,12 +20,12 @@ def render(template: str, **values: object) -> str:
 
 def static(name: str) -> str:
     """Return a file of the folder ``static``."""
-    return page.static("hearsay.web", name)
+    return templating.static("hearsay.web", name)
 
 
 @cache
 def _environment() -> Environment:
-    made = page.environment("hearsay.web", seconds=_seconds)
+    made = templating.environment("hearsay.web", seconds=_seconds)
     made.globals["style"] = static(STYLE)
     return made
 

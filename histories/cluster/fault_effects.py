@@ -6,12 +6,8 @@ expected of the cluster, the fault's colour in reports) is derived from the one 
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterable
 from enum import Flag, auto
 from typing import Final
-
-from hearsay.histories.cluster.event import FaultBegan
 
 
 class Effect(Flag):
@@ -76,49 +72,6 @@ def effects_of(kind: str, unknown: Effect = Effect.NOTHING) -> Effect:
 def may_forget(kind: str) -> bool:
     """Return whether the fault may destroy synced data, as any that is not a stock fault may."""
     return Effect.FORGETS in effects_of(kind, Effect.FORGETS)
-
-
-# --------------------------------------------------------------------------------------
-# Tell which nodes the active faults leave in working order.
-
-_SILENCES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
-
-
-def connected(faults: Iterable[FaultBegan], nodes: Iterable[str], keep: str = "") -> frozenset[str]:
-    """Return many of ``nodes`` that run and all hear each other; if it can be, with ``keep``."""
-    rest = set(nodes)
-    cuts = set[frozenset[str]]()
-    for fault in faults:
-        effects = effects_of(fault.kind)
-        rest.difference_update(fault.nodes if effects & _SILENCES else ())
-        cuts.update(map(frozenset, fault.cuts if effects & Effect.CUTS_LINKS else ()))
-    while cut_off := Counter(node for cut in cuts if cut <= rest for node in cut):
-        rest.remove(max(cut_off, key=lambda node: (cut_off[node], node != keep, node)))
-    return frozenset(rest)
-
-
-def is_clear_cut(fault: FaultBegan) -> bool:
-    """Return whether ``fault`` puts nodes or links wholly out of action, and names them."""
-    effects = effects_of(fault.kind)
-    return bool(effects & _SILENCES or (fault.cuts and effects & Effect.CUTS_LINKS))
-
-
-def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> bool:
-    return 2 * len(connected(faults, nodes)) <= len(nodes)
-
-
-def deposes(fault: FaultBegan, nodes: Collection[str]) -> bool:
-    """Return whether ``fault`` stops the leader or cuts it off, and leaves others to take over.
-
-    That needs a majority, except in a pair of a primary and its standby.
-    """
-    if fault.leader is None:
-        return False
-    if len(nodes) == 2:
-        standby = next(node for node in nodes if node != fault.leader)
-        return connected([fault], nodes, keep=standby) == {standby}
-    rest = connected([fault], nodes, keep=fault.leader)
-    return fault.leader not in rest and 2 * len(rest) > len(nodes)
 
 
 FAILURE_MODES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS | Effect.CUTS_LINKS

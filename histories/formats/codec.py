@@ -9,12 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, runtime_checkable
-
-from msgspec import Struct
+from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from hearsay.histories.call import Call, Outcome, StockCall, functions_of
-from hearsay.histories.values import freeze
+from hearsay.histories.formats.entry import HistoryEntry
 
 
 class Exchange(NamedTuple):
@@ -119,71 +117,3 @@ class Ambiguous(Protocol):
 
     def alternatives(self) -> Iterable[Codec]:
         """Return a codec for each of the other ways; call this after ``suited_to``."""
-
-
-# --------------------------------------------------------------------------------------
-# One entry of another tool's history, before it is interpreted.
-
-Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | None"
-"""A value that EDN and JSON have in common.
-
-Keywords, symbols, characters and strings become strings.  Vectors and lists become lists, and sets
-become ``Members``.  A map's key that is itself a list or a map is converted to a string.
-"""
-
-
-class Members(list["Data"]):
-    """The elements of an EDN set.  They are in the order of the file, which means nothing."""
-
-    __slots__ = ()
-
-
-PROCESS_MAX: Final = 2**62
-
-
-class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
-    """One record of another tool's history file: an invocation or a completion.
-
-    Attributes:
-        number: The index of the entry in the file, from 0.  It locates the entry in error messages.
-        process: The logical client, 0 or more.  A client with a name is given a number.
-        type: "invoke", "ok", "fail" or "info".
-        f: The name of the function, "" if the file gives none.
-        value: The argument or the answer.
-        key: The key of the object, if the entry has a separate field for it.
-        error: The reason why the call did not end "ok", in words; "" if the file does not say.
-        time: The time as the file gives it: a number in some unit, or a date.  See ``times_of``.
-        node: The node that the call went to; "" if the file does not say.
-        final: True if this is marked as a final read, made after all faults were healed.
-        returned: True if ``value`` is what the call returned, as in Porcupine's files. In Jepsen's,
-            a completion repeats the value of its invocation, and may fill it in or correct it.
-        unused: The names of the record's fields that mean nothing to us.
-        record: The whole map, if it has ``unused`` fields: a user's call may have these.
-    """
-
-    number: int
-    process: int
-    type: str
-    f: str
-    value: Data = None
-    key: Data = None
-    error: str = ""
-    time: Data = None
-    node: str = ""
-    final: bool = False
-    returned: bool = False
-    unused: tuple[str, ...] = ()
-    record: Any = None
-
-
-def freeze_data(data: Any) -> Any:
-    """Return ``Data`` as the value of a call or an answer.  Raises NotAValue."""
-    match data:
-        case Members():
-            return frozenset(map(freeze_data, data))
-        case list():
-            return tuple(map(freeze_data, data))
-        case dict():
-            return freeze({key: freeze_data(part) for key, part in data.items()})
-        case _:
-            return freeze(data)

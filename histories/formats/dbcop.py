@@ -13,8 +13,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from hearsay.histories.formats.codec import Data, HistoryEntry
 from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.isolation import Transaction, completions
 from hearsay.histories.formats.jepsen import Strange
 

@@ -21,7 +21,7 @@ from typing import Any, Final, Literal, TypeAlias
 import msgspec
 from msgspec import Struct, field
 
-from hearsay.histories.formats.codec import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Strange, number_clients
 
 _Steps: TypeAlias = "list[Data]"

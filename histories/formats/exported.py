@@ -23,22 +23,15 @@ import msgspec
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
-from hearsay.histories.formats.codec import (
-    Codec,
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Unreadable,
-    unknown_field,
-)
+from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.codecs.base import in_edn, in_words
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Jepsen, Strange
 from hearsay.histories.formats.jepsen_writer import NEMESIS, Line, lines_of
 from hearsay.histories.formats.syntax.edn import values
 from hearsay.histories.history import History
+from hearsay.histories.json_values import convert, to_json
 from hearsay.histories.op import Op, ProcessId, replace_fields
-from hearsay.histories.values import convert, to_json
 
 _Exact: Final = tuple[int, StockCall, Outcome]
 """What the field ``:hearsay`` holds: a checksum of the entries, the call and its outcome."""

@@ -11,12 +11,14 @@ from typing import Final
 
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import dbcop, isolation, porcupine
-from hearsay.histories.formats.codec import Codec, HistoryEntry, Unreadable
+from hearsay.histories.formats.codec import Codec, Unreadable
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.exported import events_in
 from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.logs import LogFile
 from hearsay.histories.formats.operations import Assembled, assemble
-from hearsay.histories.formats.source import Documents, Place, Progress, TextFile
+from hearsay.histories.formats.record_file import Documents
+from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
 from hearsay.histories.history import History
 from hearsay.histories.pairing import pair

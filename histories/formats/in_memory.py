@@ -22,22 +22,15 @@ from msgspec.structs import replace
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Txn, answers_with, function_of
 from hearsay.histories.errors import MalformedHistory, NotAValue
-from hearsay.histories.formats.codec import (
-    Codec,
-    Exchange,
-    HistoryEntry,
-    Members,
-    Unreadable,
-    Vocabulary,
-    freeze_data,
-)
+from hearsay.histories.formats.codec import Codec, Exchange, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
+from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
 from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
 from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.read import Reading
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields
-from hearsay.histories.quantities import guess_unit, origin_of
+from hearsay.histories.time_units import guess_unit, origin_of
 from hearsay.histories.values import freeze, freeze_call
 
 _TYPES: Final = {

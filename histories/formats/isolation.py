@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.histories.formats.codec import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Strange
 
 _STEP: Final = re.compile(

@@ -15,8 +15,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.histories.formats.codec import PROCESS_MAX, Data, HistoryEntry
 from hearsay.histories.formats.codecs.base import in_words
+from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
 
 NEMESIS: Final = "nemesis"
 TYPES: Final = ("invoke", "ok", "fail", "info")

@@ -41,8 +41,8 @@ from hearsay.histories.call import (
     function_of,
 )
 from hearsay.histories.ending import final_indices
-from hearsay.histories.formats.codec import Data, Members
 from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.entry import Data, Members
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.values import same

@@ -19,11 +19,11 @@ from itertools import islice
 from typing import Final, cast
 
 from hearsay.base.names import SECOND
-from hearsay.histories.formats.codec import Data
+from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.jepsen import NEMESIS
 from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
-from hearsay.histories.formats.times import parse_date
+from hearsay.histories.formats.timestamps import parse_date
 
 _LOGGED: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
 _ENTRY: Final = (

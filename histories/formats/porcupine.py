@@ -22,11 +22,11 @@ from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from hearsay.histories.formats.codec import Data, HistoryEntry
 from hearsay.histories.formats.codecs.base import DELETES, READS, in_words, is_integer, is_same
 from hearsay.histories.formats.codecs.registers import PREVIOUS
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Strange, number_clients
-from hearsay.histories.formats.times import parse_time
+from hearsay.histories.formats.timestamps import parse_time
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
 """Matches the line that holds the history in an HTML visualization written by Porcupine."""

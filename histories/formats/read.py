@@ -24,7 +24,7 @@ from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFil
 from hearsay.histories.formats.syntax.edn import Fault, spans
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.pairing import history_of
 
 FORMATS: Final = (

@@ -11,25 +11,19 @@ The entries of a file come in some order, and usually have timestamps.  There ar
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from itertools import accumulate, islice
 from operator import le, lt
 from statistics import median_low
 from typing import Final
 
-from hearsay.base.names import SECOND
-from hearsay.histories.formats.codec import HistoryEntry, Unreadable
+from hearsay.histories.formats.codec import Unreadable
+from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.timestamps import parse_date, parse_time
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import (
-    UNITS,
-    counted_phrase,
-    describe_duration,
-    guess_unit,
-    in_nanoseconds,
-)
+from hearsay.histories.quantities import counted_phrase, describe_duration
+from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds
 
 SLACK_NS: Final = 1_000_000
 """The most nanoseconds by which jitter puts a time out of order.
@@ -303,35 +297,3 @@ def _widened(entries: Sequence[HistoryEntry], own: Sequence[int]) -> list[int]:
         else:
             ended[entry.process] = times[at]
     return times
-
-
-# --------------------------------------------------------------------------------------
-# Parse times that are written as text.
-
-_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?")
-_DATE: Final = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:[.,](\d+))? ?(Z|[+-][\d:]+)?")
-
-
-def parse_time(text: str) -> float | None:
-    """Return the number in a text such as "12" or "1.5", or else the result of ``parse_date``."""
-    number = _NUMBER.fullmatch(text)
-    if number is None:
-        return parse_date(text)
-    return float(text) if number[1] else int(text)
-
-
-def parse_date(text: str) -> int | None:
-    """Return the nanoseconds from 1970 to a time in ISO 8601; ``None`` for any other text.
-
-    A time without a zone is taken as UTC.
-    """
-    parts = _DATE.fullmatch(text)
-    if parts is None:
-        return None
-    seconds, fraction, zone = parts.groups("")
-    try:
-        moment = datetime.fromisoformat(seconds + zone)
-    except ValueError:
-        return None
-    whole = int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp())
-    return whole * SECOND + int(fraction[:9].ljust(9, "0"))  # ``datetime`` keeps only microseconds.

@@ -17,11 +17,13 @@ from hearsay.base.globs import anywhere, matches
 from hearsay.base.tasks import in_background
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.quantities import format_count
-from hearsay.nemesis.conditions import Evidence, Moment
+from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.disks.damage import name_in
-from hearsay.nemesis.disks.power.inodes import SECTOR
+from hearsay.nemesis.disks.power.torn_writes import SECTOR
+from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
-from hearsay.nemesis.supervisor.handler import Decision, Hold, traps_of
+from hearsay.nemesis.supervisor.handler import Decision, Hold
 from hearsay.system_under_test.processes import tree
 
 LINGER_S: Final = 0.05

@@ -10,18 +10,15 @@ import os
 import random
 import shutil
 import stat
-import subprocess
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
 from typing import Final
 
-from hearsay.base import files
-from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.globs import anywhere, matches
-from hearsay.nemesis.conditions import Evidence
+from hearsay.nemesis.disks.backup import Originals, Overwrite, own_files
+from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.node import RECORDS
 
 BLOCK: Final = 1 << 12
@@ -246,113 +243,3 @@ def _first_difference(path: Path, other: Path) -> int | None:
                 return None
         same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
         return one.tell() - len(ours) + same
-
-
-# --------------------------------------------------------------------------------------
-# Keep what damage has destroyed, so that a node that refuses its files can get them back.
-
-
-@dataclass(frozen=True, slots=True)
-class Overwrite:
-    """Bytes of a file, from ``offset`` on, as they were and as damage has made them."""
-
-    path: Path
-    offset: int
-    original: bytes
-    damaged: bytes
-
-    def apply(self) -> None:
-        self._write(self.damaged)
-
-    def revert(self) -> bool:
-        """Put the original back and return true, unless the node has changed these bytes."""
-        with suppress(OSError), self.path.open("rb") as file:
-            file.seek(self.offset)
-            if file.read(len(self.damaged)) == self.damaged:
-                self._write(self.original)
-                return True
-        return False
-
-    def _write(self, content: bytes) -> None:
-        with self.path.open("r+b") as file:
-            file.seek(self.offset)
-            file.write(content)
-
-
-class Originals:
-    """What one node's files held before they were damaged.
-
-    Bytes that were overwritten can be put back at any time, and nothing that the node has written
-    since is lost by that.  Other data come back only with a copy of the whole directory, which is
-    kept only until the node serves clients again.
-
-    Attributes:
-        is_damaged: False if the files hold no damage, and nothing that was made from it.
-    """
-
-    def __init__(self, directory: Path, foreign: Collection[str]) -> None:
-        """``foreign`` names the entries of ``directory`` that are Hearsay's, and stay in place."""
-        self.is_damaged = False
-        self._directory = directory
-        self._foreign = foreign
-        self._copy = directory.with_name(f"{directory.name}.undamaged")
-        self._patches: list[Overwrite] = []
-        self._has_lost = False
-        self._is_scarred = False
-        """True if the files will never be as they would have been without damage."""
-
-    def patch(self, patch: Overwrite) -> None:
-        self._keep_directory()
-        patch.apply()
-        self._patches.append(patch)
-
-    def expect_loss(self) -> None:
-        """Prepare for damage that takes data away; the node must be down."""
-        self._keep_directory()
-        self._has_lost = self._is_scarred = True
-
-    def _keep_directory(self) -> None:
-        self.is_damaged = True
-        if self._copy.exists():
-            return
-        # Unlike shutil, cp keeps owners, holes, hard links and sockets.
-        command = ("cp", "-a", str(self._directory), str(self._copy))
-        done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
-        if done.returncode:
-            raise EnvironmentFailure(f"cannot copy {self._directory}: {done.stderr.strip()}")
-
-    def empty_directory(self) -> None:
-        """Delete all that the node has in its directory, but nothing behind a link or a mount."""
-        files.empty(self._directory, but=[self._directory / name for name in self._foreign])
-
-    def accept(self) -> None:
-        """Note that the node runs with the damage, which may spread from now on."""
-        self._is_scarred = True
-        self._drop_copy()
-
-    def mend(self) -> bool:
-        """Undo as much damage as is possible while the node is down; return whether any was."""
-        reverted = self._revert()
-        self._is_scarred |= not all(reverted)
-        if needs_copy := self._copy.exists() and (self._has_lost or not all(reverted)):
-            self.empty_directory()
-            files.move_into(self._directory, self._copy)
-            self._revert()  # Some patches may be older than the copy.
-        self._drop_copy()
-        self._patches.clear()
-        self.is_damaged = self._is_scarred
-        return needs_copy or any(reverted)
-
-    def _revert(self) -> list[bool]:
-        own = own_files(self._directory)
-        return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
-
-    def _drop_copy(self) -> None:
-        self._has_lost = False
-        files.remove(self._copy)
-
-
-def own_files(directory: Path) -> set[Path]:
-    """Return the regular files below ``directory`` that have no other name, and are not mounted."""
-    found = files.walk(directory).items()
-    return {path for path, it in found if stat.S_ISREG(it.st_mode) and it.st_nlink == 1}

@@ -20,24 +20,24 @@ from hearsay.histories.cluster.log_lines import fatal_line, message_of
 from hearsay.nemesis.conditions import (
     Corruption,
     DiskCondition,
-    Evidence,
     FailingSync,
     Moment,
     SlowToSync,
     Tearing,
-    together,
 )
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import NamedFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.power.supply import PowerSupply, fail_together
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import DiskConditionFault, LosePower, TearLog
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.nodes.hooks import Attachment, Launch
 from hearsay.system_under_test.nodes.logs import LogFollower, LoggedLine, LogWatch
-from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Attachment, Launch, Nodes
+from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.processes.child import ChildProcess, Death
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.own import LOG_PREFIX

@@ -13,17 +13,12 @@ from pathlib import Path
 from typing import Final, assert_never
 
 from hearsay.base.wall_clock import monotonic_ns
-from hearsay.nemesis.conditions import (
-    DiskCondition,
-    Evidence,
-    FailingSync,
-    Full,
-    ReadOnly,
-    SlowToSync,
-)
+from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.disks.damage import name_in
+from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
 from hearsay.system_under_test.nodes.logs import LoggedLine
 
 _GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")

@@ -10,8 +10,9 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import Evidence, Link, together
+from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import Missed, NobodyToHit
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import (
     AnyNode,

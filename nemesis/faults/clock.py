@@ -6,15 +6,8 @@ from collections.abc import Sequence
 from typing import Final, TypeAlias
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.nemesis.conditions import (
-    Bumped,
-    ClockCondition,
-    Drifting,
-    Evidence,
-    Skewed,
-    Strobing,
-    together,
-)
+from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target

@@ -16,7 +16,8 @@ from msgspec.structs import asdict
 from hearsay.base.errors import WrongField
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
-from hearsay.nemesis.conditions import CLIENTS, Evidence, Link, together
+from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.faults.base import LinkFault, Scene
 from hearsay.nemesis.links.conditions import (
     STRAGGLE_MAX_NS,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TypeAlias
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import Evidence, together
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target
@@ -79,24 +79,3 @@ class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
 
 
 MembershipFault: TypeAlias = RemoveNode | ReplaceNode | TransferLeadership
-
-
-# --------------------------------------------------------------------------------------
-# The faults that a system defines itself, as methods with ``@fault``.
-
-
-class Custom(NodeFault, frozen=True, tag="custom"):
-    """A fault of the system's own.  A schedule holds only its name, and none of its code."""
-
-    name: str
-
-    def describe(self) -> str:
-        return f"{self.name} on {describe_target(self.target)}"
-
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        assert parts.own is not None, "the catalogue refuses it otherwise"
-        return await parts.own.begin_fault(self.name, node)
-
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        assert parts.own is not None
-        return await parts.own.end_fault(self.name, nodes)

@@ -8,7 +8,8 @@ from typing import TypeAlias
 from hearsay.base.errors import WrongField
 from hearsay.base.globs import require_glob
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import CALLS, STEPS, Evidence, Moment, together
+from hearsay.nemesis.conditions import CALLS, STEPS, Moment
+from hearsay.nemesis.evidence import Evidence, together
 from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.parts import Capability, Parts
 from hearsay.nemesis.target import describe_target

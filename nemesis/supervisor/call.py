@@ -14,10 +14,10 @@ from itertools import starmap
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
-from hearsay.base.files import mounts_of, translated
+from hearsay.base.mounts import mounts_of, translated
 from hearsay.base.names import SECOND
-from hearsay.system_under_test.processes.hand_over import native
-from hearsay.system_under_test.processes.linux import read_as_owner
+from hearsay.system_under_test.processes.syscalls import native
+from hearsay.system_under_test.processes.users import read_as_owner
 
 AFTERMATH_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""

@@ -11,8 +11,8 @@ from contextlib import suppress
 from signal import SIG_DFL, SIG_IGN, Signals
 from typing import Final
 
+from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.call import Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Trap
 
 _IRRELEVANT: Final = (
     "SIGINT",

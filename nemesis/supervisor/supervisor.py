@@ -3,42 +3,29 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
-import errno
 import math
 import os
 import select
-import signal
 import socket
-import struct
-import subprocess
-import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from functools import cache
 from io import BytesIO
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
-from hearsay.nemesis.supervisor.call import AFTERMATH_NS, Interference, SystemCall, quick_libc
-from hearsay.nemesis.supervisor.handler import (
-    Answer,
-    Decision,
-    Handler,
-    Hold,
-    Trap,
-    Word,
-    compile_filter,
-)
+from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
+from hearsay.nemesis.supervisor.call import AFTERMATH_NS, Interference, SystemCall
+from hearsay.nemesis.supervisor.handler import Decision, Handler, Hold, Word
+from hearsay.nemesis.supervisor.listener import FOREIGN, SeccompListener
 from hearsay.nemesis.supervisor.signals import SignalHandlers
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.nodes import Attachment, Launch
+from hearsay.system_under_test.nodes.hooks import Attachment, Launch
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import OutOfControl
-from hearsay.system_under_test.processes.hand_over import ARCHITECTURES, KILLABLE, SIGN_OFF, native
+from hearsay.system_under_test.processes.hand_over import KILLABLE, SIGN_OFF
+from hearsay.system_under_test.processes.syscalls import native
 
 _CLOSE: Final = b"close"
 _MESSAGE_MAX: Final = 32
@@ -309,162 +296,3 @@ class Supervisor:
         if not self._has_failed:
             self._has_failed = True
             self._on_failure(error)
-
-
-# --------------------------------------------------------------------------------------
-# Receive the trapped calls of one life of a node, and answer them: see seccomp_unotify(2).
-
-_RECEIVE = 0xC0502100
-_SEND = 0xC0182101
-_IS_VALID = 0x80082102
-_SET_FLAGS = 0x40082104
-_NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
-"""The cookie, the thread, the call's number, its architecture, and its arguments."""
-_RESPONSE: Final = struct.Struct("=QqiI")
-"""The cookie, the value, the negated errno, and whether the kernel is to make the call."""
-_POLL: Final = struct.Struct("=ihh")
-"""A ``struct pollfd``: the descriptor, the events to wait for, and those that have occurred."""
-_SYNC_WAKE_UP: Final = 1
-FOREIGN: Final = "foreign"
-"""The name of every call of a 32-bit program."""
-
-
-class SeccompListener:
-    """The supervisor's end of a filter. A *cookie* identifies a call until it is answered.
-
-    Attributes:
-        has_missed: True if a signal interrupted the call before the one that was received last.
-    """
-
-    def __init__(self, descriptor: int, *, is_killable: bool) -> None:
-        """Own ``descriptor``; ``is_killable`` says that only fatal signals interrupt its calls."""
-        self.descriptor: Final = descriptor
-        self.has_missed = False
-        self._cookie: int | None = None
-        self._is_killable = is_killable
-        self._audit, self._numbers = native()
-        self._names = {number: name for name, number in self._numbers.items()}
-        # Since Linux 6.6, the processor can go straight from the caller to us and back.
-        quick_libc().ioctl(descriptor, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
-
-    def receive(self) -> tuple[int, SystemCall] | None:
-        """Return a call with its cookie, or ``None`` if none waits."""
-        request = ctypes.create_string_buffer(_POLL.pack(self.descriptor, select.POLLIN, 0))
-        quick_libc().poll(request, ctypes.c_ulong(1), 0)
-        if not _POLL.unpack_from(request)[2] & select.POLLIN:
-            return None  # Receiving would block all threads.
-        notification = ctypes.create_string_buffer(_NOTIFICATION.size)
-        if not self._control(_RECEIVE, notification):
-            return None
-        fields = _NOTIFICATION.unpack(notification)
-        cookie, thread, number, audit = fields[:4]
-        # The kernel numbers the calls, and silently drops one that is interrupted in the queue.
-        self.has_missed = self._cookie not in (None, cookie - 1)
-        self._cookie = cookie
-        name = self._names.get(number, FOREIGN) if audit == self._audit else FOREIGN
-        return cookie, SystemCall(name, thread, fields[4:])
-
-    def waits(self, cookie: int) -> bool:
-        """Return whether the call still waits for its answer."""
-        return self._control(_IS_VALID, struct.pack("=Q", cookie))
-
-    def answer(self, cookie: int, call: SystemCall, answer: Answer | None) -> None:
-        """End the wait of a call; without an ``answer``, the kernel makes it."""
-        if call.stops and self._is_killable and self.waits(cookie):
-            self._stop(call.thread)  # The signal is taken on the way back from the call.
-        fields = (0, 0, True) if answer is None else (answer.value, -answer.error, False)
-        was_waiting = self._control(_SEND, _RESPONSE.pack(cookie, *fields))
-        if call.stops and not self._is_killable and was_waiting:
-            self._stop(call.thread)  # Sent earlier, the signal would cancel the call.
-
-    def close(self) -> None:
-        os.close(self.descriptor)
-
-    def _stop(self, thread: int) -> None:
-        quick_libc().syscall(*map(ctypes.c_long, (self._numbers["tkill"], thread, signal.SIGSTOP)))
-
-    def _control(self, request: int, argument: object) -> bool:
-        """Make an ioctl about a call; return ``False`` if that call no longer waits."""
-        while quick_libc().ioctl(self.descriptor, ctypes.c_ulong(request), argument) < 0:
-            if (error := ctypes.get_errno()) == errno.ENOENT:
-                return False
-            if error != errno.EINTR:
-                raise OutOfControl(f"seccomp ioctl {request:#x}: {os.strerror(error)}")
-        return True
-
-
-# --------------------------------------------------------------------------------------
-# Find out whether this machine allows a supervisor, by supervising a small program.
-
-_TRIAL_MAX_S: Final = 30.0
-_PROGRAM: Final = """
-import os, sys
-sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.hand_over import submit
-try:
-    submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
-    os.truncate("/", 0)
-except IsADirectoryError:
-    pass
-except OSError as error:
-    sys.exit(error.errno)
-"""
-_NEWER_KERNEL: Final = "it needs Linux 5.5 or later, with CONFIG_SECCOMP_FILTER"
-_NO_SANDBOX: Final = (
-    "a sandbox forbids seccomp; leave it, or use docker run --security-opt seccomp=unconfined"
-)
-_REMEDIES: Final = {
-    errno.EBUSY: "another supervisor watches Hearsay itself; on WSL2, set networkingMode=NAT in"
-    " .wslconfig",
-    errno.EPERM: _NO_SANDBOX,
-    errno.EACCES: _NO_SANDBOX,
-}
-
-
-class _Reader:
-    """A handler that reads the caller's memory, as the handlers of faults do."""
-
-    traps = (Trap("truncate"),)
-
-    def handle(self, call: SystemCall) -> None:
-        _ = call.paths
-
-
-@cache
-def obstacle() -> str | None:
-    """Return why system calls cannot be supervised here, with the remedy; ``None`` if they can."""
-    why = _try()
-    return why and f"this machine allows no supervisor of system calls: {why}"
-
-
-def _try() -> str | None:
-    machine = os.uname()
-    if machine.sysname != "Linux" or machine.machine not in ARCHITECTURES:
-        return "it needs Linux on x86-64 or arm64; use a virtual machine"
-    failures: list[Exception] = []
-    supervisor = Supervisor("a trial", [_Reader()], failures.append)
-    root = Path(__file__).parents[3]
-    arguments = (str(root), str(supervisor.channel), supervisor.filter.hex())
-    try:
-        done = subprocess.run(  # noqa: S603
-            (sys.executable, "-P", "-c", _PROGRAM, *arguments),
-            pass_fds=[supervisor.channel],
-            capture_output=True,
-            text=True,
-            timeout=_TRIAL_MAX_S,
-            check=False,
-        )
-    except subprocess.TimeoutExpired:
-        return f"a trapped call did not return; {_NEWER_KERNEL}"
-    finally:
-        supervisor.close()
-    if done.stderr and done.returncode:
-        return f"the trial failed: {done.stderr.splitlines()[-1]}"
-    if done.returncode < 0:
-        return _NO_SANDBOX
-    if done.returncode:
-        return f"{os.strerror(done.returncode)}: {_REMEDIES.get(done.returncode, _NEWER_KERNEL)}"
-    if failures:
-        remedy = "let processes read their children's memory: sysctl kernel.yama.ptrace_scope=1"
-        return f"{failures[0]}; {remedy}"
-    return None

@@ -27,7 +27,7 @@ from typing import Final, NoReturn
 
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.hand_over import sign_off, submit
-from hearsay.system_under_test.processes.linux import as_user, call_libc, pidfd_open
+from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
 from hearsay.system_under_test.processes.own import (
     LOG_PREFIX,
     adopt_orphans,
@@ -36,6 +36,7 @@ from hearsay.system_under_test.processes.own import (
     say_ready,
 )
 from hearsay.system_under_test.processes.ports import takes_datagrams
+from hearsay.system_under_test.processes.users import as_user
 
 POLL_INTERVAL_MS: Final = 20
 POLLS_PER_UDP_POLL: Final = 10

@@ -11,7 +11,6 @@ import pwd
 import re
 import shutil
 from collections.abc import (
-    AsyncIterator,
     Awaitable,
     Callable,
     Collection,
@@ -19,7 +18,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, closing, suppress
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import partial
@@ -36,14 +35,15 @@ from hearsay.system_under_test.hosts.host import HARNESS, Host, on
 from hearsay.system_under_test.node import OUTPUT, Node
 from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.holds import Holds
+from hearsay.system_under_test.nodes.hooks import Attachment
 from hearsay.system_under_test.nodes.polling import Polling
 from hearsay.system_under_test.processes.child import ChildProcess, Death
 from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
-from hearsay.system_under_test.processes.linux import seeing_files_as
 from hearsay.system_under_test.processes.ports import (
     OUT_OF_RESOURCES,
     takes_datagrams,
 )
+from hearsay.system_under_test.processes.users import seeing_files_as
 from hearsay.system_under_test.system import Command, overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
@@ -92,40 +92,6 @@ _TRANSITIONS: Final[Mapping[State, Mapping[_Change, State]]] = {
     State.PAUSED: {"resume": State.SERVING, "end": State.DOWN},
 }
 """Any other change leaves a node as it is: resuming a dead one, say."""
-
-
-@dataclass(frozen=True, slots=True)
-class Launch:
-    """More options for ``launcher``, and the descriptors that they name."""
-
-    arguments: Sequence[str] = ()
-    descriptors: Sequence[int] = ()
-
-
-class Attachment:
-    """Something that takes part in the life of every node.  By default it does nothing."""
-
-    def prepare(self, node: Node) -> None:
-        """Get ready for a node that Hearsay runs, just before its first start."""
-
-    async def rest(self, node: NodeId) -> None:
-        """Note that ``node`` is down, and that others may now touch its files."""
-
-    async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
-        """Start ``node`` by calling ``start``, or in another way.  Raises ``ProcessFailed``."""
-        del node
-        await start()
-
-    @asynccontextmanager
-    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
-        """Surround the launch of a new process for ``node``, and add to it."""
-        del node, process
-        yield Launch()
-
-    def explains(self, death: Death) -> bool:
-        """Return whether an exit that nobody has asked for is no crash, and deal with it then."""
-        del death
-        return False
 
 
 @dataclass(slots=True)

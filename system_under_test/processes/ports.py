@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.linux import read_as_owner
+from hearsay.system_under_test.processes.users import read_as_owner
 
 LOOPBACK: Final = "127.0.0.1"
 OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})

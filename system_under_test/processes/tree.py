@@ -18,7 +18,8 @@ from stat import S_IWUSR
 from typing import Final
 
 from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
-from hearsay.system_under_test.processes.linux import read_as_owner, tgkill
+from hearsay.system_under_test.processes.linux import tgkill
+from hearsay.system_under_test.processes.users import read_as_owner
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002

@@ -353,10 +353,6 @@ def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
         raise TypeError(f"{outcome!r:.200} is not a valid answer to {call}")
 
 
-# --------------------------------------------------------------------------------------
-# Give the keys of a run a prefix, so that two runs on one database do not interfere.
-
-
 def with_prefix(call: Call, prefix: str) -> Call:
     """Return ``call`` with ``prefix`` before every key in it that is a text."""
     match call:

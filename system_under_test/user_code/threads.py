@@ -13,19 +13,19 @@ import logging
 import queue
 import threading
 import traceback
-from collections import deque
 from collections.abc import Awaitable, Callable, Iterator, Sequence, Sized
 from contextlib import contextmanager, suppress
-from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVarTuple
+from typing import Any, Final
 
 from hearsay.base.mistakes import Raised, blocked_at, is_ours, raised_by
 from hearsay.base.tasks import in_background
 from hearsay.base.wall_clock import monotonic_ns, pause
 from hearsay.system_under_test.hosts.host import Host, HostLoop, on, stay_on
+from hearsay.system_under_test.user_code.mailbox import Mailbox
+from hearsay.system_under_test.user_code.wake_chain import WakeChain
 
 BLOCKED_MAX_S: Final = 5.0
 """User code that blocks its event loop for this many seconds is reported as a bug."""
@@ -281,96 +281,3 @@ def logging_to(file: Path) -> Iterator[None]:
     finally:
         logging.lastResort = console
         handler.close()
-
-
-# --------------------------------------------------------------------------------------
-# Hand work to the event loop of another thread, in batches.
-
-Item = TypeVarTuple("Item")
-
-
-class Mailbox(Generic[*Item]):
-    """Has ``loop`` call ``receive`` with each item that any thread leaves, in order.
-
-    Waking a loop costs more than a whole call, so it is woken once for all items that are waiting.
-    """
-
-    def __init__(self, loop: asyncio.AbstractEventLoop, receive: Callable[[*Item], None]) -> None:
-        self._loop = loop
-        self._receive = receive
-        self._context = copy_context()
-        self._items: deque[tuple[*Item]] = deque()
-        self._is_due = self._is_gathering = False
-
-    def leave(self, *item: *Item) -> None:
-        """Add ``item``; the caller must see to a ``wake`` or a ``deliver``."""
-        self._items.append(item)
-
-    def post_soon(self, *item: *Item) -> None:
-        """Add ``item``, and wake the loop once the caller's own loop has ended its round."""
-        self._items.append(item)
-        if not self._is_gathering:
-            self._is_gathering = True
-            asyncio.get_running_loop().call_soon(self._end_gathering)
-
-    def _end_gathering(self) -> None:
-        self._is_gathering = False
-        self.wake()
-
-    def wake(self) -> None:
-        if not self._is_due:
-            self._is_due = True
-            with suppress(RuntimeError):  # The run is over, and so is its event loop.
-                self._loop.call_soon_threadsafe(self.deliver, context=self._context)
-
-    def deliver(self) -> None:
-        """Receive all items now; only the loop itself may call this."""
-        self._is_due = False
-        while self._items:
-            self._receive(*self._items.popleft())
-
-
-# --------------------------------------------------------------------------------------
-# Wake the threads of plain clients at little cost, although each call needs another thread.
-#
-# Python runs one thread at a time. Threads that are woken together only queue up for that turn, and
-# must each be woken a second time.
-
-STALL_MAX_S: Final = 0.002
-"""The longest that a client which blocks can delay the news of another's answer."""
-
-
-class WakeChain:
-    """Starts a batch of calls in a chain: each thread wakes the next *before* its own call."""
-
-    def __init__(self, collect: Callable[[], None]) -> None:
-        """``collect`` fetches the answers that threads have left without waking the event loop."""
-        self._loop = asyncio.get_running_loop()
-        self._collect = collect
-        self.waiting: Final[deque[Callable[[], None]]] = deque()
-        """Each of these wakes a thread.  While any is left, ``collect`` will soon be called."""
-        self._is_starting = False
-        self._timer: asyncio.TimerHandle | None = None
-
-    def add(self, wake: Callable[[], None]) -> None:
-        """Have ``wake`` called soon; the thread that it wakes must first call ``pass_on``."""
-        self.waiting.append(wake)
-        if not self._is_starting:
-            self._is_starting = True
-            self._loop.call_soon(self._advance)
-
-    def pass_on(self) -> None:
-        try:
-            wake = self.waiting.popleft()
-        except IndexError:
-            return
-        wake()
-
-    def _advance(self) -> None:
-        """Begin a chain, or mend a broken one; and fetch what a blocked call has left lying."""
-        self._is_starting = False
-        if self._timer is not None:
-            self._timer.cancel()
-        self.pass_on()
-        self._timer = self._loop.call_later(STALL_MAX_S, self._advance) if self.waiting else None
-        self._collect()

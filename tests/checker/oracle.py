@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.checker.base import Inconsistent, Model, State
+from hearsay.checker.model import Inconsistent, Model, State
 from hearsay.histories.call import Failed, Ok
 from hearsay.histories.op import Op
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.histories.call import (
     Acquire,
     Add,

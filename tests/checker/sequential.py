@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from hearsay.checker.base import Inconsistent, Model
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import (
     Acquire,
     Add,

@@ -16,7 +16,7 @@ from hearsay.histories.cluster.event import (
     Invoked,
     Opened,
 )
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair
 

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.trace import Appended, Committed, NodeEvent, RoleChanged, TermAdopted
-from hearsay.lab.simulated.checks import check_backlog
+from hearsay.lab.simulated.backlog import check_backlog
 
 LEADS = RoleChanged(at=0, role="leader", term=1)
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from hearsay.base.names import Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.vacuity import check_faults
+from hearsay.checker.fault_outcomes import check_faults
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Opened
 

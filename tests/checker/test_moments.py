@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from hearsay.checker.anomalies import in_time
+from hearsay.checker.anomaly_times import in_time
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 HISTORY = parse_history(
     "0: write x 1 [0, 10]\n1: write x 2: unknown [20, ?]\n2: read x -> 1 [30, 50]"

@@ -10,12 +10,14 @@ from collections.abc import Iterable, Iterator
 
 import pytest
 
-from hearsay.checker.base import Budget, Checker, has_values
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
+from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.model import has_values
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import ForeignCall, Inconclusive, Valid, Verdict
+from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import (
     Append,
     Call,

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.outages import check_stalls, impact_of, stalls_of
+from hearsay.checker.signature import signatures
 from hearsay.checker.stats import outages_by_service
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,

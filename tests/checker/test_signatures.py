@@ -12,10 +12,11 @@ from hearsay.base.names import Nanos
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude, signatures
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, conclude
 from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 
 def symptoms(model: str, *steps: str) -> set[str]:

@@ -11,7 +11,7 @@ from hearsay.checker.stats import Counts, TimeSpan, peak_concurrency, stats
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 
 def test_operations_are_counted_by_function_and_outcome() -> None:

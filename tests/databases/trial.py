@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.commands import command
 from tests.databases.record import Finding, Tries, system_of
 from tests.databases.servers import environment_for

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.commands import hearsay_here
 from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
 from tests.processes import ROOT

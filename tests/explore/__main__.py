@@ -6,7 +6,8 @@ from typing import Annotated
 
 import typer
 
-from hearsay.cli.main import main, use_our_commands
+from hearsay.cli.command_classes import use_our_commands
+from hearsay.cli.main import main
 from hearsay.cli.options import EPILOG, duration_option
 from hearsay.runs.system_table import BUILT_IN, check_nodes
 from tests.explore.command import ExploreOptions, run_explore

@@ -9,13 +9,14 @@ from typing import Final
 
 from rich.console import Console
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Observations, Valid, Verdict
-from hearsay.cli.conclusion import style_verdict
-from hearsay.cli.failures import interrupted_once
+from hearsay.cli.planted_bugs import style_verdict
+from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
 from hearsay.report.text import COLOURS

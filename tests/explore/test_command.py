@@ -5,7 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from tests.explore.command import ExploreOptions, run_explore
 
 TINY = ExploreOptions(

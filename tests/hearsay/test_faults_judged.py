@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from hearsay import check
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause

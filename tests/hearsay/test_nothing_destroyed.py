@@ -14,8 +14,9 @@ from hearsay.base.names import NodeId
 from hearsay.campaign.conduct import sweep
 from hearsay.campaign.records import CampaignDirectory, Findings
 from hearsay.nemesis.disks.damage import NamedFiles
-from hearsay.runs.index import FILE_NAME, WORDS, RunFilter, prune
+from hearsay.runs.index import FILE_NAME, WORDS, RunFilter
 from hearsay.runs.options import RunOptions
+from hearsay.runs.prune import prune
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
 from hearsay.system_under_test.hosts.isolation import isolated

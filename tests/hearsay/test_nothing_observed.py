@@ -14,7 +14,8 @@ from typing import Final
 import pytest
 
 from hearsay import check
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.errors import HistoryError
 from hearsay.judging.check_spec import CONDITIONS, CheckOptions

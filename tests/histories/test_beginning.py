@@ -11,7 +11,7 @@ from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.judge import judge
 
 BEGUN: dict[str, tuple[str, dict[str, Value]]] = {

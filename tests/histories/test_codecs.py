@@ -28,15 +28,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.formats.codec import (
-    Codec,
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Reading,
-    Unreadable,
-)
+from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Reading, Unreadable
 from hearsay.histories.formats.codecs.any import NilIsAbsent
 from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
@@ -47,6 +39,7 @@ from hearsay.histories.formats.codecs.orders import Presence, Subkeys
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
 from hearsay.histories.formats.codecs.versions import Versions
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.values import freeze
 
 PUT = Put("register", "a", 3)

@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.columns import NO_VALUE, in_order_of_first_use
-from hearsay.histories.notation import describe_value, parse_history
+from hearsay.histories.notation import describe_value
+from hearsay.histories.notation_parser import parse_history
 
 DENSE, SPARSE = st.integers(NO_VALUE, 6), st.integers(NO_VALUE, 10_000)
 

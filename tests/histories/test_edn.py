@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats import source
-from hearsay.histories.formats.codec import Data
 from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.source import Documents, Place, TextFile
+from hearsay.histories.formats.entry import Data
+from hearsay.histories.formats.record_file import Documents
+from hearsay.histories.formats.source import Place, TextFile
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
 
 SCALARS = (

@@ -21,7 +21,7 @@ from hearsay.histories.call import (
 from hearsay.histories.columns import FUNCTIONS
 from hearsay.histories.errors import HistoryError, MalformedHistory
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, ProcessId
 
 

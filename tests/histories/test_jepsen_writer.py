@@ -14,7 +14,7 @@ from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.judge import judge
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.ops import op_of

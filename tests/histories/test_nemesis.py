@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.formats.codec import Data, HistoryEntry
-from hearsay.histories.formats.operations import faults_of
+from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.times import times_of
 
 Line = tuple[int, str, Data]

@@ -13,8 +13,8 @@ from hearsay.histories.notation import (
     describe_outcome,
     describe_value,
     event_number,
-    parse_history,
 )
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from tests.ops import print_history
 

@@ -9,10 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Append, Dequeue, Enqueue, Read, Txn, Write
-from hearsay.histories.formats.codec import Data, HistoryEntry, Unreadable
+from hearsay.histories.formats.codec import Unreadable
 from hearsay.histories.formats.codecs.containers import Queues
 from hearsay.histories.formats.codecs.registers import Registers
 from hearsay.histories.formats.codecs.transactions import LISTS
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.operations import NO_CALL, NO_ORDER, assemble
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER

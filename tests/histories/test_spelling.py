@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from hearsay.base.spelling import did_you_mean, not_one_of
-from hearsay.histories.errors import misfit_of
+from hearsay.histories.validation import misfit_of
 
 KNOWN = ("register", "set", "old-jepsen-edn", "jepsen-edn", "n1", "node1")
 

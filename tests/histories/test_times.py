@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Ok, Read
-from hearsay.histories.formats.codec import Data, HistoryEntry, Unreadable
+from hearsay.histories.formats.codec import Unreadable
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.times import SLACK_NS, times_of, unit_note
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId

@@ -9,7 +9,7 @@ import pytest
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.txn_columns import READ, TxnColumns, to_txn_columns
 from tests.checker.transactions.executors import ReadUncommitted, Shape, run
 

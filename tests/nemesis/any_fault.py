@@ -15,11 +15,10 @@ from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis.conditions import STEPS
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
-    FlipBit,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,

@@ -9,8 +9,8 @@ from hypothesis import given
 
 from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, effects_of
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import Isolate
-from hearsay.nemesis.faults.operator import Custom
 from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, forms_of, names_in
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.target import Leader

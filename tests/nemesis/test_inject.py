@@ -6,8 +6,9 @@ import pytest
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
-from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.network import (
     Bridge,

@@ -21,8 +21,9 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis import operator
 from hearsay.nemesis.errors import Missed, NobodyToHit
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import FlappingPrimary, Isolate
-from hearsay.nemesis.faults.operator import Custom, RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role

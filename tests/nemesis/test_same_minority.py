@@ -9,9 +9,9 @@ import pytest
 from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import NobodyToHit
 from hearsay.nemesis.faults.base import Scene
-from hearsay.nemesis.faults.disk import FlipBit
+from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.inject import Outage
+from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from tests.fake_system import node_names
 

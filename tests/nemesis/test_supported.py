@@ -16,8 +16,8 @@ from hearsay.nemesis import schedule, supported, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.faults.disk import FlipBit
-from hearsay.nemesis.faults.operator import Custom
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import faults_of
 from hearsay.nemesis.parts import Capability

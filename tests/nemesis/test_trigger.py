@@ -16,7 +16,7 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.base import Scene
 from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.inject import Outage
+from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed, check_fits
 from hearsay.nemesis.target import Named, There

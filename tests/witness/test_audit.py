@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.clocks.clocks import Deadlines
+from hearsay.nemesis.clocks.deadlines import Deadlines
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.link_state import Gate
 from tests.supervised import require_supervisor
 from tests.witness.audit import audit
 

@@ -31,7 +31,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.formats.exported import export
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.workloads.catalogue import workload
 from tests.ops import print_history

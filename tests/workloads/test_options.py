@@ -11,13 +11,14 @@ from hypothesis import strategies as st
 
 from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import Call, CompareAndSet, Increment, Ok, Read, Txn, Write
-from hearsay.lab.cluster.requests import policy_of
+from hearsay.lab.cluster.client_policy import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
+from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.keyed import KeyDistribution, pick
-from hearsay.workloads.options import BadSetting, Option, Setting, UnknownWorkload
+from hearsay.workloads.options import Option, Setting
 from tests.workloads.generators.simulation import SimulatedCall, simulate
 
 

@@ -10,11 +10,11 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.sets import stable_latencies
+from hearsay.checker.by_workload.stable_latency import stable_latencies
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.effects import OpenClient
 from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.judge import judge

@@ -7,8 +7,9 @@ from typing import Annotated
 
 import typer
 
+from hearsay.cli.command_classes import use_our_commands
 from hearsay.cli.help import OUTPUT
-from hearsay.cli.main import main, use_our_commands
+from hearsay.cli.main import main
 from hearsay.cli.options import EPILOG, STORE, JobsOption, StoreOption, duration_option
 from hearsay.lab.cli.commands import ExploreOption
 from tests.zoo.command import ZooOptions, run_zoo

@@ -14,7 +14,8 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import writing
 from hearsay.base.operating_system import cores
 from hearsay.base.wall_clock import cpu_seconds, spent_after

@@ -9,7 +9,7 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.quantities import format_count
 from hearsay.library.run import make_run
 from hearsay.planning.resolve import resolve

@@ -5,18 +5,15 @@ The basic ones, and the rules that every generator obeys, are in ``generators.ba
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import assert_never
 
 from hearsay.base.names import Nanos
-from hearsay.histories.call import Ok, StockCall
-from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.histories.call import Ok
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
-    PENDING,
     Completion,
     Context,
     Exhausted,
@@ -164,75 +161,3 @@ def _outward(process: ProcessId, workers: int, first: int, count: int) -> Proces
     """Convert a process ID within one part of a ``Reserve`` back to its ID in the whole run."""
     generation, worker = divmod(process, count)
     return ProcessId(generation * workers + worker + first)
-
-
-# --------------------------------------------------------------------------------------
-# Calls that follow a script: which worker calls what, and when.
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ScriptedCall:
-    """A call that ``worker`` makes at ``at_ns``, or as soon afterwards as it is idle."""
-
-    at_ns: Nanos
-    worker: int
-    call: StockCall  # Scripts are stored, and only the built-in cluster follows them.
-
-
-@dataclass(frozen=True, slots=True)
-class Scripted:
-    """Makes each of ``calls`` when it is due; they must be sorted by time.
-
-    This generator is never exhausted, so that the run continues through any faults after the last
-    call. ``position`` is the index of the next call. ``overdue`` holds earlier calls that still
-    wait for their worker to become free.
-    """
-
-    calls: tuple[ScriptedCall, ...]
-    position: int = 0
-    overdue: tuple[ScriptedCall, ...] = ()
-
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        free = {process % context.concurrency: process for process in context.free}
-        for at, due in enumerate(self.overdue):
-            if due.worker in free:
-                rest = (*self.overdue[:at], *self.overdue[at + 1 :])
-                after = Scripted(self.calls, self.position, rest)
-                return Invoke(free[due.worker], due.call), after
-        overdue = list(self.overdue)
-        for position in range(self.position, len(self.calls)):
-            due = self.calls[position]
-            if due.at_ns > context.now:
-                return Pending(due.at_ns), Scripted(self.calls, position, tuple(overdue))
-            if due.worker in free:
-                after = Scripted(self.calls, position + 1, tuple(overdue))
-                return Invoke(free[due.worker], due.call), after
-            overdue.append(due)
-        return PENDING, Scripted(self.calls, len(self.calls), tuple(overdue))
-
-    def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
-        return self
-
-
-def script_of(
-    events: Iterable[Event], concurrency: int, *, after_answers: bool = False
-) -> tuple[ScriptedCall, ...]:
-    """Return a script of all calls in a run's journal ``events``, final reads included.
-
-    ``concurrency`` is the number of workers. If ``after_answers`` is true, a call with the same
-    timestamp as the preceding completion is delayed by one nanosecond. The completion may have
-    caused the call, so a replay must keep that order.
-    """
-    calls: list[ScriptedCall] = []
-    answered: Nanos | None = None
-    for event in events:
-        match event:
-            case Invoked(time=time, process=process, call=call):
-                assert isinstance(call, StockCall), call
-                at_ns = Nanos(time + 1) if after_answers and time == answered else time
-                calls.append(ScriptedCall(at_ns=at_ns, worker=process % concurrency, call=call))
-            case Completed(time=time):
-                answered = time
-            case _:
-                pass
-    return tuple(calls)

@@ -8,16 +8,8 @@ from typing import Final
 
 from hearsay.histories.call import Commit, Failed, Indeterminate, ListCommitted, Ok, Poll, Txn
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import (
-    PENDING,
-    Completion,
-    Context,
-    Draws,
-    Generator,
-    Invoke,
-    Step,
-    draw,
-)
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.rng import Draws, draw
 from hearsay.workloads.keyed import KeyedCalls
 
 POLLS_PER_ASSIGNMENT: Final = 8

@@ -14,7 +14,6 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
-    Draws,
     EachWorker,
     Generator,
     Invoke,
@@ -23,10 +22,10 @@ from hearsay.workloads.generators.base import (
     Phases,
     Repeat,
     Step,
-    draw,
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
+from hearsay.workloads.generators.rng import Draws, draw
 
 LATEST: Final = 10
 """The number of most recently used keys that every worker reads, not just one at each node."""

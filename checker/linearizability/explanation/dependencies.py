@@ -23,9 +23,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import ElementModel, Model, State, ValueModel, has_values
+from hearsay.checker.model import ElementModel, Model, State, ValueModel, has_values
 from hearsay.checker.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, Semaphore
-from hearsay.checker.models.sequences import Text, text_of
+from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import Acquire, Append, Failed, Ok, Read, Release, Write
 from hearsay.histories.op import FOREVER, Op, answer_of
 from hearsay.histories.values import identity

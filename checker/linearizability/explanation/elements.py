@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Final
 
-from hearsay.checker.base import ElementModel
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation, explain_failed
+from hearsay.checker.model import ElementModel
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
@@ -113,7 +113,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
             whole = "set" if isinstance(add.call, Add) else "list"
             lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
             return Explanation(
-                phrases.LOST_WRITE,
+                symptoms.LOST_WRITE,
                 f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
                 f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
@@ -175,7 +175,7 @@ def _shown_by(op: Op) -> list[Hashable]:
 def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Explanation:
     lacking = f"process {read.process}'s read lacks {element}"
     return Explanation(
-        phrases.LOST_WRITE,
+        symptoms.LOST_WRITE,
         f"{lacking} at {clock(read.completed)}, although process {earlier.process} had read that "
         f"element at {clock(earlier.completed)}, before the later read began",
         "Missing element",
@@ -213,7 +213,7 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
             if not is_set:
                 brief += f", but it was appended only {how_often(len(added))}"
             sentence = f"{brief}: the {whole} was {abridge(seen, [name])}"
-            return Explanation(phrases.DUPLICATE, sentence, "Duplicate element", brief), added
+            return Explanation(symptoms.DUPLICATE, sentence, "Duplicate element", brief), added
     return None
 
 
@@ -240,14 +240,14 @@ class _Tale:
             refused = self.failed.get(token)
             if not refused:
                 return Explanation(
-                    phrases.FROM_NOWHERE, f"{saw} shows {element}, but nobody ever tried to add it"
+                    symptoms.FROM_NOWHERE, f"{saw} shows {element}, but nobody ever tried to add it"
                 )
             acts = Acts(self.clock)
             return explain_failed(f"{saw} shows {element}", acts.did(op), refused, acts)
         first = min(sources, key=lambda each: each.invoked)
         if first.invoked > op.completed:
             return Explanation(
-                phrases.FROM_THE_FUTURE,
+                symptoms.FROM_THE_FUTURE,
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
@@ -258,7 +258,7 @@ class _Tale:
             )
             times = how_often(len(sources))
             return Explanation(
-                phrases.DUPLICATE,
+                symptoms.DUPLICATE,
                 f"{element} was taken by {who}, but it was enqueued only {times}",
             )
         return None

@@ -10,9 +10,9 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from hearsay.checker.base import Budget, ElementModel, Model, State
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
     tell_of_hole,
@@ -21,6 +21,8 @@ from hearsay.checker.linearizability.explanation.elements import (
     tell_of_repeated,
     tell_of_strays,
 )
+from hearsay.checker.linearizability.explanation.locks import tell_of_holders
+from hearsay.checker.linearizability.explanation.long_reads import tell_of_long_read
 from hearsay.checker.linearizability.explanation.minimal import (
     NOT_MINIMAL,
     Reduced,
@@ -28,33 +30,33 @@ from hearsay.checker.linearizability.explanation.minimal import (
     minimal_stretch,
 )
 from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
-from hearsay.checker.linearizability.explanation.reads import tell_of_long_read, tell_of_returns
+from hearsay.checker.linearizability.explanation.reads import tell_of_returns
+from hearsay.checker.linearizability.explanation.texts import tell_of_texts
 from hearsay.checker.linearizability.explanation.values import (
     tell_of_origins,
     tell_of_sources,
     tell_of_values,
 )
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
+from hearsay.checker.model import ElementModel, Model, State
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.models.sequences import AppendList, Text, text_of
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import RepeatingSet, SetModel
+from hearsay.checker.models.text import Text
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     Acquire,
     Add,
-    Append,
     CompareAndSet,
     Contains,
     Dequeue,
-    Failed,
     Ok,
     Read,
     Release,
     Remove,
-    Write,
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
@@ -64,7 +66,6 @@ from hearsay.histories.notation import (
     describe_key,
     describe_op,
     describe_outcome,
-    describe_value,
 )
 from hearsay.histories.op import Op
 from hearsay.histories.values import identity
@@ -178,7 +179,7 @@ def explain_origins(key: str, part: History, model: Model[State]) -> Iterator[An
     yield from (_anomaly(key, explanation, (op,), op) for op, explanation in told)
 
 
-def explain_loss(miss: phrases.Miss) -> Anomaly:
+def explain_loss(miss: symptoms.Miss) -> Anomaly:
     """Return the anomaly of a write that nobody has seen since a node went down."""
     ops = (miss.write, miss.answer)
     acts = Acts(clock_for(ops))
@@ -187,7 +188,7 @@ def explain_loss(miss: phrases.Miss) -> Anomaly:
         " node went down; nobody saw that write again"
     )
     brief = f"{acts.briefly(miss.answer)} after {acts.done(miss.write)}"
-    explanation = Explanation(phrases.LOST_WRITE, sentence, "Lost write", brief)
+    explanation = Explanation(symptoms.LOST_WRITE, sentence, "Lost write", brief)
     return _anomaly(miss.key, explanation, ops, miss.answer)
 
 
@@ -360,14 +361,14 @@ class _Story:
             if found := tell_of_elements(self.ops, self.evidence, model, self.clock):
                 return found
         elif isinstance(model, OwnedMutex) and (said := tell_of_holders(self.evidence, self.clock)):
-            return Explanation(phrases.TWO_HOLDERS, said)
+            return Explanation(symptoms.TWO_HOLDERS, said)
         return self._of_core(model) or self._impossible(self.fallback(model), model)
 
     def _impossible(self, sentence: str, model: Model[State]) -> Explanation:
         """Return ``sentence`` as an explanation with the generic headline "Impossible answer"."""
         op = self.counterexample.op
         # If a register's value has a proper origin, it can only be wrong by being too old.
-        symptom = phrases.LOST_WRITE if isinstance(model, CasRegister) else phrases.impossible(op)
+        symptom = symptoms.LOST_WRITE if isinstance(model, CasRegister) else symptoms.impossible(op)
         return Explanation(symptom, sentence, _IMPOSSIBLE, Acts(self.clock).did(op))
 
     def _of_core(self, model: Model[State]) -> Explanation | None:
@@ -417,84 +418,3 @@ def _that(op: Op) -> str:
     return (
         "that " if is_empty or isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""
     )
-
-
-# --------------------------------------------------------------------------------------
-# Explain that two owners held a lock at the same time.
-
-
-def tell_of_holders(evidence: Sequence[Op], clock: Clock) -> str | None:
-    """Explain in a sentence that two owners held the lock at the same time, or return None.
-
-    This works if the evidence is two acquisitions without a release in between.
-
-    Args:
-        evidence: A set of operations that is not linearizable.
-        clock: Formats moments.
-    """
-    granted = [op for op in evidence if isinstance(op.call, Acquire) and isinstance(op.outcome, Ok)]
-    releases = [op for op in evidence if isinstance(op.call, Release)]
-    if len(granted) != 2 or len(granted) + len(releases) != len(evidence):
-        return None
-    one, other = sorted(granted, key=lambda op: (op.completed, op.index))
-    if any(release.invoked <= other.completed for release in releases):
-        return None
-    return (
-        f"process {one.process} and process {other.process} held the lock at the same time: "
-        f"they had acquired it by {clock(one.completed)} and {clock(other.completed)}, and "
-        f"neither had begun to release it by then"
-    )
-
-
-# --------------------------------------------------------------------------------------
-# Explain a stale read of a string that clients write and append to.
-
-
-def tell_of_texts(
-    ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: Clock
-) -> tuple[Explanation, list[Op]] | None:
-    """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
-
-    The object is a string that clients overwrite and append to. A read of "abc" must stem from a
-    write of a prefix, such as "a". The read is stale if it misses a write or append that ran
-    entirely after every write of a prefix, and entirely before the read.
-
-    Args:
-        ops: All ops of the object, among which to look for the read's possible writes.
-        evidence: The ops among which to look for the change that was missed.
-        read: The first op whose answer cannot be explained.
-        clock: Formats moments.
-    """
-    if not isinstance(read.call, Read) or not isinstance(read.outcome, Ok):
-        return None
-    if (text := text_of(read.outcome)) is None:
-        return None
-    beginnings = [
-        op
-        for op in ops
-        if isinstance(op.call, Write)
-        and not isinstance(op.outcome, Failed)
-        and op.invoked <= read.completed
-        and text.startswith(str(op.call.value))
-    ]
-    for change in evidence:
-        match change.call, change.outcome:
-            case Append(element=str() as piece), Ok() if piece not in text:
-                did = "appended"
-            case Write(value=str() as piece), Ok() if not text.startswith(piece):
-                did = "written"
-            case _:
-                continue
-        is_newer = all(write.completed < change.invoked for write in beginnings)
-        if is_newer and change.completed < read.invoked:
-            missed = f"{describe_value(piece)}, which process {change.process} had {did}"
-            explanation = Explanation(
-                phrases.STALE_READ,
-                f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
-                f" {clock(change.completed)}, before the read began, and no later write explains"
-                " the text",
-                "Stale read",
-                f"process {read.process} missed {missed}",
-            )
-            return explanation, [*beginnings[-1:], change, read]
-    return None

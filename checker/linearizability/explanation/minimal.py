@@ -7,11 +7,12 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Generic, Protocol
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model, State
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find, refuter
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.search.search import SearchCounterexample, Stretch
+from hearsay.checker.model import Model, State
 from hearsay.checker.models.catalogue import known_as
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History

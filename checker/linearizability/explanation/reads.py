@@ -8,30 +8,22 @@ requires it to have taken effect earlier.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
-from hearsay.checker.base import Budget, Model, ValueModel
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.engines import find
-from hearsay.checker.linearizability.explanation import phrases
-from hearsay.checker.linearizability.explanation.elements import (
-    tell_of_missing,
-    tell_of_repeated,
-)
 from hearsay.checker.linearizability.explanation.phrases import (
     Acts,
-    Explanation,
     describe_found,
     describe_seen,
     noun,
     of_unknown_outcome,
 )
 from hearsay.checker.linearizability.search.search import SearchCounterexample
-from hearsay.histories.abridging import WHOLE_MAX
-from hearsay.histories.call import Add, Append, CompareAndSet, Failed, Ok, Read, Remove
-from hearsay.histories.notation import clock_for, describe_value
+from hearsay.checker.model import Model, ValueModel
+from hearsay.histories.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
 
 _EVIDENCE_MAX: Final = 64
@@ -161,156 +153,3 @@ def _certain(op: Op) -> Ok:
     if isinstance(op.outcome, Ok):
         return op.outcome
     return Ok(op.call.expected) if isinstance(op.call, CompareAndSet) else Ok()
-
-
-# --------------------------------------------------------------------------------------
-# Explain a wrong read of a long list or set by the one or two elements that are wrong.
-#
-# A minimal sub-history keeps the addition of every element that its reads show. For a read of two
-# hundred elements, that buries the two or three operations that contradict each other.
-
-Proof: TypeAlias = tuple[Explanation, Sequence[Op]]
-"""An explanation, and the ops that prove it; the last of them is the wrong read."""
-
-
-def tell_of_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> Proof | None:
-    """Explain the first read with a plain flaw among the ``ops`` of one list or set, if it is long.
-
-    ``may_repeat`` is true if a read of the set may list an element twice.  Cost: O(n log n + size
-    of the answers), plus the number of elements for each read of a set with removals.
-    """
-    changes = _Changes(ops)
-    longest: tuple[Op, list[str]] | None = None
-    for read in sorted(ops, key=lambda op: op.completed):
-        match read:
-            case Op(call=Read(), outcome=Ok(values=(tuple() as value,))):
-                seen = list(map(describe_value, value))
-            case _:
-                continue
-        proof = next(changes.wrong_elements(read, seen), None)
-        if not proof and not may_repeat:
-            proof = changes.wrong_count(read, seen, is_list=is_list)
-        if not proof and is_list:
-            proof = changes.wrong_order(read, seen) or (longest and _fork(*longest, read, seen))
-        if proof:
-            return proof if len(seen) > WHOLE_MAX else None
-        if longest is None or len(seen) > len(longest[1]):
-            longest = read, seen
-    return None
-
-
-class _Changes:
-    """The calls that add or remove each element, by the printed element."""
-
-    def __init__(self, ops: Sequence[Op]) -> None:
-        self._added: dict[str, list[Op]] = {}
-        self._refused: dict[str, list[Op]] = {}
-        self._removed: dict[str, list[Op]] = {}
-        for op in ops:
-            has_failed = isinstance(op.outcome, Failed)
-            if isinstance(op.call, Add | Append):
-                side = self._refused if has_failed else self._added
-            elif isinstance(op.call, Remove) and not has_failed:
-                side = self._removed
-            else:
-                continue
-            side.setdefault(describe_value(op.call.element), []).append(op)
-
-    def wrong_elements(self, read: Op, seen: Sequence[str]) -> Iterator[Proof]:
-        """Yield proofs that ``read`` shows an element that cannot be there, or lacks one."""
-        for element in seen:
-            adds = self._added.get(element, ())
-            begun = [add for add in adds if add.invoked <= read.completed]
-            if not begun:
-                yield self._unborn(read, element)
-            for gone in self._removed.get(element, ()):
-                is_last = all(add.completed < gone.invoked for add in begun)
-                if is_last and gone.completed < read.invoked and isinstance(gone.outcome, Ok):
-                    at = clock_for((gone, read))(gone.completed)
-                    why = f"process {gone.process} had removed it at {at}, before the read began"
-                    yield _shows(
-                        phrases.STALE_READ, "Removed element", read, element, why, *begun, gone
-                    )
-        if not self._removed:  # ``tell_of_lost`` has looked for missing elements.
-            return
-        shown = frozenset(seen)
-        for element, (add, *_) in self._added.items():
-            if element not in shown and element not in self._removed:
-                lost = tell_of_missing((read, add), clock_for((add, read)))
-                if lost and isinstance(add.outcome, Ok):
-                    yield lost, (add, read)
-
-    def _unborn(self, read: Op, element: str) -> Proof:
-        if late := self._added.get(element, [])[:1]:
-            at = clock_for((read, *late))(late[0].invoked)
-            why = f"process {late[0].process} began to add it only at {at}, after the read"
-            return _shows(
-                phrases.FROM_THE_FUTURE, "Element from the future", read, element, why, *late
-            )
-        if refused := self._refused.get(element):
-            why = "every attempt to add it was reported as failed"
-            return _shows(
-                phrases.FAILED_WRITE, "Failed write took effect", read, element, why, *refused
-            )
-        return _shows(
-            phrases.FROM_NOWHERE,
-            "Unexpected element",
-            read,
-            element,
-            "nobody ever tried to add it",
-        )
-
-    def wrong_count(self, read: Op, seen: Sequence[str], *, is_list: bool) -> Proof | None:
-        """Return a proof that ``read`` shows an element more often than it can be there."""
-        for element, times in Counter(seen).items():
-            adds = self._added[element]
-            if times > (len(adds) if is_list else 1) and (told := tell_of_repeated(adds, read)):
-                return told[0], (*adds, read)
-        return None
-
-    def wrong_order(self, read: Op, seen: Sequence[str]) -> Proof | None:
-        """Return a proof that the list has an element before one whose append had ended earlier."""
-        newest: tuple[str, Op] | None = None
-        for element in seen:
-            add, *others = self._added[element]
-            if others:
-                continue
-            if newest and add.completed < newest[1].invoked and isinstance(add.outcome, Ok):
-                first, later = newest
-                clock = clock_for((add, later, read))
-                brief = f"process {read.process} read a list with {first} before {element}"
-                sentence = (
-                    f"{brief}, although the append of {element} had ended at"
-                    f" {clock(add.completed)}, before that of {first} began at"
-                    f" {clock(later.invoked)}"
-                )
-                return Explanation(phrases.WRONG_ORDER, sentence, "Wrong order", brief), (
-                    add,
-                    later,
-                    read,
-                )
-            if newest is None or add.invoked > newest[1].invoked:
-                newest = element, add
-        return None
-
-
-def _shows(symptom: str, name: str, read: Op, element: str, why: str, *others: Op) -> Proof:
-    brief = f"process {read.process}'s read shows {element}"
-    sentence = f"{brief} at {clock_for((*others, read))(read.completed)}, but {why}"
-    return Explanation(symptom, sentence, name, brief, elements=(element,)), (*others, read)
-
-
-def _fork(earlier: Op, before: Sequence[str], read: Op, seen: Sequence[str]) -> Proof | None:
-    """Return a proof that neither of two lists is a prefix of the other."""
-    for place, (one, other) in enumerate(zip(before, seen, strict=False), start=1):
-        if one != other:
-            brief = (
-                f"process {read.process} read {other} at position {place}, where process"
-                f" {earlier.process} had read {one}"
-            )
-            sentence = f"{brief}, but appends never change an element's position"
-            told = Explanation(
-                phrases.WRONG_ORDER, sentence, "Incompatible orders", brief, elements=(one, other)
-            )
-            return told, (earlier, read)
-    return None

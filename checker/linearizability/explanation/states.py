@@ -13,11 +13,11 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Final
 
-from hearsay.checker.base import Budget, Inconsistent, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.engines import find
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
     SOURCE,
@@ -26,6 +26,7 @@ from hearsay.checker.linearizability.explanation.explain import (
 )
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Indeterminate, Ok
@@ -50,7 +51,7 @@ def explain_by_states(
     if not isinstance(first, SearchCounterexample) or not first.dead_ends:
         return Anomaly(
             kind=KIND,
-            symptom=phrases.impossible(found.op),
+            symptom=symptoms.impossible(found.op),
             source=SOURCE,
             evidence=tuple(sorted(op.index for op in (*_overlapping(part, found.op), found.op))),
             explanation=f"no order of the operations{where} explains all their answers; the"
@@ -71,7 +72,7 @@ def explain_by_states(
     why = given + _instead(first)
     return Anomaly(
         kind=KIND,
-        symptom=phrases.impossible(culprit),
+        symptom=symptoms.impossible(culprit),
         source=SOURCE,
         evidence=tuple(sorted(evidence)),
         headline=f"Impossible answer{where}: {_briefly(culprit)}",

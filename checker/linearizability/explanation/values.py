@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import ValueModel
-from hearsay.checker.linearizability.explanation import phrases
+from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.dependencies import Sources
 from hearsay.checker.linearizability.explanation.phrases import (
     Acts,
@@ -21,6 +19,8 @@ from hearsay.checker.linearizability.explanation.phrases import (
     noun,
     of_unknown_outcome,
 )
+from hearsay.checker.linearizability.explanation.zones import Zone, conflict
+from hearsay.checker.model import ValueModel
 from hearsay.histories.call import Failed, Ok, Read
 from hearsay.histories.notation import Clock, clock_for
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes
@@ -113,7 +113,7 @@ class _Tale:
         if self.facts.is_initial(op) or self.facts.installers(op) or self.facts.failed_writers(op):
             return None
         return Explanation(
-            phrases.FROM_NOWHERE,
+            symptoms.FROM_NOWHERE,
             f"{self.acts.saw(op)}, but nobody ever tried to write that value",
             "Value from nowhere",
             f"{self.acts.briefly(op)}, which nobody ever wrote",
@@ -133,7 +133,7 @@ class _Tale:
         if first.invoked <= op.completed:
             return None
         return Explanation(
-            phrases.FROM_THE_FUTURE,
+            symptoms.FROM_THE_FUTURE,
             f"{self.acts.saw(op)}, before anyone wrote that value: {self.acts.attempt(first)} "
             f"began only at {self.clock(first.invoked)}",
             "Read from the future",
@@ -165,8 +165,8 @@ class _Tale:
             if self.facts.is_lost(other):
                 lost = describe_installed(other.call)
                 why = f"nobody ever saw {lost}, so that write may have been lost"
-                return Explanation(phrases.LOST_WRITE, f"{finished}; {why}", name, brief)
-            return Explanation(phrases.LOST_WRITE, f"{finished}: a stale value", name, brief)
+                return Explanation(symptoms.LOST_WRITE, f"{finished}; {why}", name, brief)
+            return Explanation(symptoms.LOST_WRITE, f"{finished}: a stale value", name, brief)
         return None
 
     def explain_replaced(self, op: Op) -> Explanation | None:
@@ -183,7 +183,7 @@ class _Tale:
                 and self.facts.serving(other) == sources
             ):
                 return Explanation(
-                    phrases.LOST_WRITE,
+                    symptoms.LOST_WRITE,
                     f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {noun(op.call)} began: "
                     f"the value can only have come from {self.acts.attempt(sources[0])}, and "
@@ -218,7 +218,7 @@ class _Tale:
         often = f"only {how_often(times)}"
         changers = " and ".join(f"process {each.process}" for each in rivals)
         return Explanation(
-            phrases.LOST_UPDATE,
+            symptoms.LOST_UPDATE,
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
             f"in the register {often}, and each of them replaced that value",
             "Lost update",
@@ -245,7 +245,7 @@ class _Tale:
             else f"{self.acts.attempt(other.first)} had finished at {self.clock(other.begun_by)}"
         )
         return Explanation(
-            phrases.LOST_WRITE,
+            symptoms.LOST_WRITE,
             f"the register must have held {one_values} from {begun}"
             f" to {until}. That leaves no time for "
             f"{other_values}: {after}, and {before} (each value was written only once)",
@@ -358,118 +358,3 @@ class _Facts:
 
     def _sources_in_time(self, op: Op) -> list[Op]:
         return [each for each in self.installers(op) if each.invoked <= op.completed]
-
-
-# --------------------------------------------------------------------------------------
-# Find when a register certainly held a value: the zones of Gibbons & Korach (1997).
-#
-# If a value was written only once, the register holds it for one unbroken stretch of time, its
-# *zone*.  The zone begins no later than the earliest completion among the operations on the value,
-# and ends no earlier than their latest invocation.  Values linked by compare-and-sets follow each
-# other without anything in between, so they share one zone.
-
-_START: Final = Nanos(-1)
-
-
-@dataclass(frozen=True, slots=True)
-class Zone:
-    """A stretch of time in which the register must have held ``values``, one after the other.
-
-    It lasts at least from the completion of ``first`` to the invocation of ``last``.
-
-    Attributes:
-        values: One value, or several that compare-and-sets link into a chain.
-        first: The first op to complete among those that wrote or saw these values; None if they
-            include the initial value, so that the stretch begins with the history.
-        last: The last op to be invoked among those that wrote or saw these values.
-    """
-
-    values: tuple[Hashable, ...]
-    first: Op | None
-    last: Op
-
-    @property
-    def begun_by(self) -> Nanos:
-        return _START if self.first is None else self.first.completed
-
-    @property
-    def not_ended_at(self) -> Nanos:
-        return self.last.invoked
-
-
-def conflict(
-    ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel
-) -> tuple[Zone, Zone] | None:
-    """Return two zones of the evidence that would each have to precede the other, or None.
-
-    A ``Zone`` is the period or moment in which the register must have held a value that was written
-    only once. For example, 1 must be held from time 2 to 8, but 2 must be held at time 5. The first
-    zone returned is always a period, and the second fits neither before nor after it.
-
-    Args:
-        ops: All ops of the object, used to look up which values were written only once.
-        evidence: The ops that the explanation may name.
-        model: Tells which value each operation writes or sees.
-    """
-    zones = _zones(ops, evidence, model)
-    for one in zones:
-        for other in zones:
-            if (
-                one is not other
-                and one.begun_by < one.not_ended_at
-                and one.begun_by < other.not_ended_at
-                and other.begun_by < one.not_ended_at
-            ):
-                return one, other
-    return None
-
-
-def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list[Zone]:
-    installed = Counter(
-        model.installs(op.call, answer_of(op)) for op in ops if not isinstance(op.outcome, Failed)
-    )
-    installed[model.initial] += 1
-    chains: dict[Hashable, list[Hashable]] = {}
-    seen = {model.needs(op.call, op.outcome) for op in evidence if isinstance(op.outcome, Ok)}
-    for op in evidence:
-        found = model.needs(op.call, answer_of(op))
-        left = model.installs(op.call, answer_of(op))
-        # An indeterminate op happened if somebody saw the value that only this op installs.
-        happened = isinstance(op.outcome, Ok) or (
-            not isinstance(op.outcome, Failed) and left in seen and installed[left] == 1
-        )
-        mine = [
-            chains.setdefault(value, [value])
-            for value in (found, left)
-            if happened and value is not None and installed[value] == 1
-        ]
-        if len(mine) == 2 and mine[0] is not mine[1]:
-            mine[0].extend(mine[1])
-            for value in mine[1]:
-                chains[value] = mine[0]
-    distinct = {id(chain): chain for chain in chains.values()}
-    return [
-        zone
-        for chain in distinct.values()
-        if (zone := _zone(tuple(chain), evidence, model)) is not None
-    ]
-
-
-def _zone(values: tuple[Hashable, ...], evidence: Sequence[Op], model: ValueModel) -> Zone | None:
-    members = [
-        op
-        for op in evidence
-        if isinstance(op.outcome, Ok)
-        and (
-            model.needs(op.call, op.outcome) in values
-            or model.installs(op.call, op.outcome) in values
-        )
-    ]
-    if not members:
-        return None
-    first = min(members, key=lambda op: op.completed)
-    return Zone(
-        values,
-        None if model.initial in values else first,
-        max(members, key=lambda op: op.invoked),
-    )

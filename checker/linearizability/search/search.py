@@ -27,10 +27,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeAlias, TypeVar
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Inconsistent, Model, State, ValueModel, has_values
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.search.look_ahead import LookAhead
+from hearsay.checker.model import Inconsistent, Model, State, ValueModel, has_values
 from hearsay.histories.call import Failed, Ok, fields_of
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.values import identity

@@ -8,8 +8,9 @@ from functools import partial
 from typing import Any, ClassVar, assert_never
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model, has_values
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
+from hearsay.checker.errors import CheckerError
 from hearsay.checker.linearizability.weaker.reads import (
     fresher_than,
     judge_reads,
@@ -17,8 +18,9 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
+from hearsay.checker.model import Model, has_values
 from hearsay.checker.models.shortcuts import judge_by, model_for
-from hearsay.checker.verdict import CheckerError, Inconclusive, Verdict
+from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.histories.history import History
 
 

@@ -14,7 +14,8 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import ValueModel, answers_in, by_object, object_of
+from hearsay.checker.base import answers_in
+from hearsay.checker.model import ValueModel, by_object, object_of
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import UNTOLD, Failed, Ok, observes
 from hearsay.histories.history import History

@@ -15,19 +15,12 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any, Final, Generic
 
-from hearsay.checker.base import (
-    Budget,
-    Inconsistent,
-    Model,
-    State,
-    answers_in,
-    has_values,
-    object_of,
-)
+from hearsay.checker.base import Budget, answers_in
 from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
+from hearsay.checker.model import Inconsistent, Model, State, has_values, object_of
 from hearsay.checker.models.guarded import Guarded
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.abridging import abridge

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 from typing import Final
@@ -13,23 +13,18 @@ from hearsay.checker.base import Budget, Deadline, never
 from hearsay.checker.transactions.anomalies import Finding, title_of
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.engine import engine
-from hearsay.checker.transactions.inference.base import (
-    Inferred,
-    WriteIndex,
-    steps_of,
-    with_client_orders,
-)
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR
+from hearsay.checker.transactions.inference.base import Inferred, steps_of
+from hearsay.checker.transactions.inference.client_orders import with_client_orders
+from hearsay.checker.transactions.kernels import RW, WR
 from hearsay.checker.transactions.polygraph.cases import FORBIDS, Case
-from hearsay.checker.transactions.polygraph.decide import DEMANDS, Demand, Orders
+from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
 from hearsay.checker.transactions.polygraph.explain import Reasons
-from hearsay.checker.transactions.polygraph.kernels import ALL, NOTHING, WRITES
-from hearsay.checker.transactions.polygraph.problem import accesses_of
+from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.solve import Solution
+from hearsay.checker.transactions.polygraph.subhistory import part_of
 from hearsay.checker.transactions.words import Words
-from hearsay.histories.columns import Int64s
 from hearsay.histories.quantities import join_names
-from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
+from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
 """Shrinking a history to a small counterexample checks roughly this many subsets of it.
@@ -212,166 +207,3 @@ def _smallest(
         needed.append(left[high - 1])
         left = left[: high - 1][::-1]
     return tuple(sorted(needed))
-
-
-# --------------------------------------------------------------------------------------
-# Reduce a history to some of its transactions and what they read from each other.
-
-
-def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
-    """Return the history reduced to the transactions listed in ``rows``, as if no others had run.
-
-    Elements appended by dropped transactions are removed from the lists that were read, and
-    register reads that saw a dropped write are omitted. So an order that explains the whole history
-    also explains the result.
-
-    Args:
-        columns: The whole history.
-        writes: The writes of that history.
-        rows: The transactions, ascending.
-        lists: True if reads return lists.
-    """
-    kept = np.zeros(len(columns.index), dtype=np.bool_)
-    kept[rows] = True
-    writer = writes.writer
-    known = (writer < 0) | kept[np.append(writes.txn_of, 0)[writer]]
-    micro_of_seen = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))
-    shown = known[columns.seen]
-    micro = kept[writes.txn_of]
-    if not lists:
-        micro[micro_of_seen[~shown]] = False
-    # A read without an answer must not look like one that saw the state before all writes.
-    micro &= (columns.f != READ) | (columns.outcome[writes.txn_of] == OK)
-    shown &= micro[micro_of_seen]
-    number = np.cumsum(micro)
-    argument, seen = columns.argument[micro], columns.seen[shown]
-    used = np.zeros(len(columns.values) + 1, dtype=np.bool_)
-    used[argument] = used[seen] = True
-    versions = np.flatnonzero(used[:-1])
-    renumbered = np.full(len(used), NO_VERSION, dtype=np.int32)
-    renumbered[versions] = np.arange(len(versions))
-    return replace(
-        columns,
-        index=columns.index[rows],
-        invoked=columns.invoked[rows],
-        completed=columns.completed[rows],
-        process=columns.process[rows],
-        session=columns.session[rows],
-        outcome=columns.outcome[rows],
-        offset=np.append(0, np.append(0, number)[columns.offset[rows + 1]]).astype(np.int64),
-        f=columns.f[micro],
-        key=columns.key[micro],
-        argument=renumbered[argument],
-        seen_offset=np.append(
-            0, np.cumsum(np.bincount(micro_of_seen[shown], minlength=len(columns.f))[micro])
-        ).astype(np.int64),
-        seen=renumbered[seen],
-        reset=renumbered[columns.reset],
-        version_key=columns.version_key[versions],
-        values=tuple(columns.values[version] for version in versions),
-    )
-
-
-# --------------------------------------------------------------------------------------
-# Check subsets of a history, to find a few transactions that by themselves have no valid order.
-
-TXNS_MAX: Final = 5_000
-"""The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
-
-_WIDTHS: Final = (32, 64, 128, 256, 512)
-"""The window sizes, in consecutive transactions, in which a violation is looked for, in turn."""
-
-_ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NOTHING}
-
-
-class TransactionRefuter:
-    """Proves, without backtracking, that transactions on registers cannot satisfy a ``Demand``.
-
-    For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
-    that may decide other pairs. ``explain.Reasons`` puts the same reasoning into words.
-
-    This class serves to find a small counterexample, so it is asked about hundreds of subsets of
-    the transactions. To be fast, it reuses the dependencies of the whole history.
-    """
-
-    def __init__(self, inferred: Inferred, demand: Demand) -> None:
-        columns = inferred.columns
-        self._by = demand.by
-        self._accesses = accesses = accesses_of(inferred, lists=False)
-        self._is_certain = np.append(columns.outcome == OK, True)
-        # _read[u, v] is 1 if v read from u; _known[u, v] is 1 if v must see the writes of u.
-        self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
-        source = np.repeat(accesses.writer, np.diff(accesses.reader_from))
-        self._read[source, accesses.reader] = 1
-        self._known = self._read.copy()
-        self._known[-1, :-1] = 1  # Every transaction sees the initial state.
-        if PROCESS not in demand.without:
-            same = columns.process[:, None] == columns.session
-            self._known[:-1, :-1] |= np.triu(same, 1)
-        if REALTIME not in demand.without:
-            self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
-
-    def narrow(self, deadline: Deadline = never) -> range:
-        """Return a range of transactions that together violate the model, or an empty range.
-
-        The range is also empty if none was found by the ``deadline``.
-
-        Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
-        beginning with the whole history, as the cost grows with the cube of a range's length.
-        """
-        txns = self._accesses.txns - 1
-        for width in _WIDTHS:
-            for begin in range(0, max(txns - width // 2, 1), width // 2):
-                part = range(begin, min(begin + width, txns))
-                if deadline():
-                    return range(0)
-                if self.refutes(part):
-                    return part
-            if width >= txns:
-                break
-        return range(0)
-
-    def refutes(self, rows: Sequence[int]) -> bool:
-        """Return True if the given transactions alone provably violate the consistency model.
-
-        ``rows`` lists them in ascending order. False proves nothing: this method only deduces the
-        order of writes, and misses violations that show only when both orders of a pair are tried.
-        """
-        accesses = self._accesses
-        part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)
-        inside = np.ix_(part, part)
-        order = known = self._known[inside]
-        moments = 1
-        run = engine(len(part) ** 2)
-        if self._by == "snapshot":
-            # A transaction reads at its first moment and writes at its second one.
-            moments = 2
-            order = np.zeros((2 * len(part), 2 * len(part)), dtype=np.uint8)
-            order[1::2, ::2] = known
-            np.fill_diagonal(order[::2, 1::2], 1)
-            known = order
-        elif self._by in ("atomic", "causal"):
-            order = known.copy()
-            if self._by == "causal":
-                run.complete(known)
-        place = np.full(accesses.txns, -1, dtype=np.int64)
-        place[part] = moments * np.arange(len(part))
-        took_effect = np.zeros(accesses.txns, dtype=np.bool_)
-        took_effect[part] = self._is_certain[part] | self._read[inside].any(axis=1)
-        entries = np.flatnonzero(took_effect[accesses.writer])
-        while run.complete(order):
-            added = run.deduce(
-                entries,
-                accesses.key,
-                accesses.writer,
-                accesses.reader_from,
-                accesses.reader,
-                place,
-                moments,
-                _ORDERED.get(self._by, WRITES),
-                known,
-                order,
-            )
-            if added <= 0:
-                return bool(added < 0)
-        return True

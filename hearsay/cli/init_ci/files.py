@@ -2,35 +2,24 @@
 
 from __future__ import annotations
 
-import base64
-import csv
-import hashlib
-import io
 import json
 import os
 import re
 import shlex
 import shutil
-import symtable
 import sys
-from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from importlib import metadata
-from importlib.metadata import Distribution
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
-from urllib.parse import urlencode, urlsplit
-from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
-import hearsay
-from hearsay.base.errors import BadInput, ExitCode
-from hearsay.base.spelling import not_one_of
-from hearsay.cli import manual
-from hearsay.cli.inspecting.systems import STARTER, starter_for
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.cli.init_ci.system_discovery import NamedSystem, find_system
+from hearsay.cli.init_ci.wheel import address_of, pack_wheel, wheel_name
+from hearsay.cli.inspecting.systems import starter_for
 from hearsay.cli.terminal import print_text
-from hearsay.runs.system_table import SYSTEMS
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 
@@ -161,156 +150,3 @@ def _write(path: Path, content: bytes) -> None:
 
 def _shown(path: Path) -> str:
     return os.path.relpath(path)
-
-
-# --------------------------------------------------------------------------------------
-# Find the system that the job is to test, without running the user's code.
-
-
-@dataclass(frozen=True, slots=True)
-class NamedSystem:
-    """A system as a campaign file in ``folder`` names it: FILE.py, FILE.py:NAME or a name."""
-
-    folder: Path
-    system: str
-
-    @property
-    def file(self) -> Path | None:
-        """Return the system's file, which may not exist yet; a bundled system has none."""
-        return None if self.system in SYSTEMS else self.folder / _split(self.system)[0]
-
-
-def find_system(given: str | None) -> NamedSystem:
-    """Return the system that ``given`` names, or else the only one in the current directory.
-
-    Raises:
-        BadInput: ``given`` names no system, or the directory has several.
-    """
-    given = given or _only_system_file()
-    if given in SYSTEMS:
-        return NamedSystem(Path.cwd(), given)
-    place, name = _split(given)
-    file = Path(place)
-    if file.is_dir():
-        raise BadInput(
-            f"{given} is a folder; name the file of your system, such as {file / STARTER}"
-        )
-    if file.suffix != ".py":
-        raise BadInput(f"name a FILE.py or a bundled system: {not_one_of(given, SYSTEMS)}")
-    if name or file.is_symlink() or file.exists():
-        name = name or "system"
-        if name not in _symbols(file).get_identifiers():
-            raise BadInput(
-                f"{file} has no {name!r}; assign your System to that variable, or name another one"
-                f" as {file}:NAME"
-            )
-    return NamedSystem(file.parent.resolve(), Path(given).name)
-
-
-def _split(given: str) -> tuple[str, str]:
-    """Return the file and the NAME, or "", of FILE.py or FILE.py:NAME."""
-    file, colon, name = given.rpartition(".py:")
-    return (f"{file}.py", name) if colon else (given, "")
-
-
-def _only_system_file() -> str:
-    found = [path.name for path in sorted(Path().glob("*.py")) if _is_system_file(path)]
-    if len(found) > 1:
-        raise BadInput(
-            f"several files here describe a system ({', '.join(found)}); name one, as in"
-            f" 'hearsay init --ci {found[0]}'"
-        )
-    return found[0] if found else STARTER
-
-
-def _is_system_file(path: Path) -> bool:
-    with suppress(BadInput, KeyError):
-        return _symbols(path).lookup("system").is_assigned() and b"hearsay" in path.read_bytes()
-    return False
-
-
-def _symbols(file: Path) -> symtable.SymbolTable:
-    try:
-        return symtable.symtable(file.read_text("utf-8-sig", "replace"), str(file), "exec")
-    except OSError as error:
-        raise BadInput(f"{file}: cannot read it: {error.strerror}") from error
-    except (SyntaxError, ValueError) as error:
-        raise BadInput(f"{file} is not valid Python: {error}") from error
-
-
-# --------------------------------------------------------------------------------------
-# Find out how another machine can install the Hearsay that is installed here.
-#
-# Hearsay is not on PyPI, where its bare name could fetch a stranger's package.
-
-_PACKAGE: Final = Path(hearsay.__file__).parent
-_LOCAL: Final = (None, "localhost", "127.0.0.1", "::1")
-_GENERATED: Final = ("__pycache__", "node_modules")
-_WHEEL: Final = "Wheel-Version: 1.0\nGenerator: hearsay\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
-
-
-def address_of(installed: Distribution) -> str | None:
-    """Return the URL from which pip installs this very version again, without credentials.
-
-    Return ``None`` if there is none that another machine can use. The source is the file
-    ``direct_url.json``, which installers write (PEP 610).
-    """
-    origin = json.loads(installed.read_text("direct_url.json") or "{}")
-    parts = urlsplit(origin.get("url", ""))
-    if parts.hostname in _LOCAL or parts.query:  # A query may hold a token.
-        return None
-    user = f"{parts.username}@" if parts.scheme == "ssh" and parts.username else ""
-    url = f"{parts.scheme}://{user}{parts.netloc.rpartition('@')[2]}{parts.path}"
-    fragment = {"subdirectory": origin.get("subdirectory")}
-    if vcs := origin.get("vcs_info"):
-        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"
-    elif parts.scheme == "https":
-        fragment["sha256"] = origin.get("archive_info", {}).get("hashes", {}).get("sha256")
-    else:
-        return None
-    pins = urlencode({name: value for name, value in fragment.items() if value}, safe="/")
-    return f"{url}#{pins}" if pins else url
-
-
-def wheel_name(installed: Distribution) -> str:
-    return f"hearsay-{installed.version}-py3-none-any.whl"
-
-
-def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
-    """Return a wheel of the files in ``package``; the same files give the same bytes (PEP 427).
-
-    An editable installation lists no files, so this walks through the folder.
-    """
-    info = f"hearsay-{installed.version}.dist-info"
-    texts = {
-        "METADATA": installed.read_text("METADATA") or installed.read_text("PKG-INFO"),
-        "WHEEL": _WHEEL,
-        **{name: installed.read_text(name) for name in ("entry_points.txt", "licenses/LICENSE")},
-    }
-    files = {f"hearsay/{path.relative_to(package)}": path.read_bytes() for path in _files(package)}
-    for path in (*manual.pages().values(), *manual.examples()):  # A checkout has them elsewhere.
-        files[f"hearsay/manual/{path.relative_to(manual.home())}"] = path.read_bytes()
-    files |= {f"{info}/{name}": text.encode() for name, text in texts.items() if text}
-    record = io.StringIO()
-    packed = io.BytesIO()
-    rows = [(name, _digest(content), len(content)) for name, content in files.items()]
-    csv.writer(record).writerows([*rows, (f"{info}/RECORD", "", "")])
-    files[f"{info}/RECORD"] = record.getvalue().encode()
-    with ZipFile(packed, "w") as wheel:
-        for name, content in files.items():
-            entry = ZipInfo(name)
-            entry.external_attr = 0o100644 << 16
-            wheel.writestr(entry, content, ZIP_DEFLATED)
-    return packed.getvalue()
-
-
-def _files(folder: Path) -> Iterator[Path]:
-    """Yield the files below ``folder``; follow links, which most packages are in a checkout."""
-    for path in sorted(folder.iterdir()):
-        if not path.name.startswith(".") and path.name not in _GENERATED:
-            yield from _files(path) if path.is_dir() else [path]
-
-
-def _digest(content: bytes) -> str:
-    digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest())
-    return f"sha256={digest.decode().rstrip('=')}"

@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos, NodeId
 from hearsay.cli.terminal import print_columns, print_text
 from hearsay.nemesis.catalogue import Catalogue

@@ -13,7 +13,8 @@ from typing import Any, Final
 
 import typer
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode, worst
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_collection
 from hearsay.cli.failures import explain_failure
 from hearsay.cli.terminal import Terminal, print_error, print_json, print_text
@@ -151,9 +152,6 @@ def _say(judgement: Judgement, last: list[str], explain: str, label: str) -> Non
     for line in (*lines, *last):
         console.print(line)
 
-
-# --------------------------------------------------------------------------------------
-# Check several files or runs in turn, and count their verdicts.
 
 _WORDS: Final = {
     ExitCode.VALID: "valid",

@@ -13,11 +13,12 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.errors import BadInput, ExitCode, ReportError
+from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
-from hearsay.cli.conclusion import style_verdict
+from hearsay.cli.planted_bugs import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
 from hearsay.cli.waiting import waiting
 from hearsay.histories.history import FaultWindow, History

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import writing
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
@@ -16,8 +17,9 @@ from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
 from hearsay.cli.terminal import print_error
 from hearsay.export.dot import dot
+from hearsay.export.shiviz import shiviz
 from hearsay.export.table import write_csv, write_parquet
-from hearsay.export.timelines import perfetto, shiviz
+from hearsay.export.timelines import perfetto
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count

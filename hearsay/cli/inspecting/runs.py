@@ -16,7 +16,8 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.base.durations import nanoseconds_in
-from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import say_no_match
@@ -24,19 +25,9 @@ from hearsay.cli.terminal import Terminal, print_text
 from hearsay.histories.quantities import format_count
 from hearsay.nemesis.kinds import FAULT_KINDS, why_unknown
 from hearsay.report.text import COLOURS
-from hearsay.runs.index import (
-    GIB,
-    LARGE,
-    MIB,
-    NOT_JUDGED,
-    UNREADABLE,
-    WORDS,
-    RunFilter,
-    RunIndex,
-    RunSummary,
-    prune,
-)
+from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.limits import not_a_bug, require_known
+from hearsay.runs.prune import GIB, LARGE, MIB, prune
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
 from hearsay.workloads.catalogue import names_of_workloads
 

@@ -9,7 +9,8 @@ from typing import Final
 
 import uvicorn
 
-from hearsay.base.errors import BadOption, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadOption, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.terminal import Terminal
 from hearsay.web.app import pages
 

@@ -12,7 +12,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.mistakes import BUNDLED
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text

@@ -7,7 +7,8 @@ import random
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.loading import names_code
 from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of

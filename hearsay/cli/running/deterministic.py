@@ -8,8 +8,9 @@ from typing import Final
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
-from hearsay.base import files
-from hearsay.base.errors import BadOption, ExitCode
+from hearsay.base import files, mounts
+from hearsay.base.errors import BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.running.run import replay_live
 from hearsay.cli.terminal import Terminal, print_text
@@ -18,19 +19,15 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.quantities import format_count, seconds
 from hearsay.library.judged_run import judge_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.live.deterministic import (
-    COMMAND_MAX_S,
-    changes_since,
-    first_difference,
-    read_machine,
-    replay_until,
-)
+from hearsay.live.deterministic import read_machine, replay_until
+from hearsay.live.guest import COMMAND_MAX_S
+from hearsay.live.replay_diff import changes_since, first_difference
 from hearsay.machine.kernel import build_kernel, version_of
 from hearsay.report.data import span_of
 from hearsay.report.wording import shorten
 from hearsay.runs.limits import check_number, read_duration
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.search import start_of
+from hearsay.shrinking.target_failure import start_of
 from hearsay.system_under_test.processes.child import describe
 
 _CHANGES_MAX: Final = 5
@@ -76,7 +73,7 @@ def look_inside(first: RunDirectory, store: Path, until: str, command: str) -> E
     at = _moment(first, store, until, has_command=bool(command))
     target = RunDirectory(first.path / f"until-{at / 1e9:.6f}s")
     with files.writing(target.path):
-        files.remove(target.path)
+        mounts.remove(target.path)
         target.path.mkdir()
     with console.status(f"replaying up to {seconds(at)}"):
         ran, read = replay_until(first, at, command, target)

@@ -8,10 +8,10 @@ from pkgutil import resolve_name
 
 from rich.console import Console
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.cli.conclusion import conclude
-from hearsay.cli.failures import interrupted_once
+from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
 from hearsay.library.shrink import SECONDS, ShrinkResult, shrink_live

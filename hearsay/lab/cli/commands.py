@@ -73,7 +73,7 @@ def simulate(
     run. The same seed gives the same run again. The runs form a campaign, with a page that groups
     their failures.
     """
-    from hearsay.cli.conclusion import list_bugs
+    from hearsay.cli.planted_bugs import list_bugs
     from hearsay.cli.running.campaign import CampaignOptions
     from hearsay.cli.terminal import Terminal
     from hearsay.lab.cli.simulate import run_seeds

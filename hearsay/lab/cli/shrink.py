@@ -8,10 +8,11 @@ from typing import Final
 from rich.console import Console
 from rich.status import Status
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after, spent_after
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Signature, Verdict
+from hearsay.checker.signature import Signature
+from hearsay.checker.verdict import Verdict
 from hearsay.cli.conclusion import conclude
 from hearsay.cli.running.shrink import ShrinkOptions
 from hearsay.histories.quantities import format_count
@@ -25,7 +26,7 @@ from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, steps_of
 from hearsay.lab.simulated.run import Plan, can_simulate, read_plan, simulate
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.search import stored_verdicts, wanted_anomalies
+from hearsay.shrinking.target_failure import stored_verdicts, wanted_anomalies
 
 JUDGING_SECONDS: Final = 30.0
 SECONDS: Final = 120.0

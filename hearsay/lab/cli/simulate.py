@@ -5,12 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.conduct import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
-from hearsay.cli.conclusion import unseen
-from hearsay.cli.running.campaign import CampaignOptions, conduct_campaign, say_summary
+from hearsay.cli.planted_bugs import unseen
+from hearsay.cli.running.campaign import CampaignOptions, conduct_campaign
+from hearsay.cli.running.campaign_output import say_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import LIMITS, seeds_of

@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from typing import Any, Final, assert_never
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -43,18 +42,14 @@ from hearsay.histories.call import (
     answers_with,
 )
 from hearsay.histories.notation import describe_call
-from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
     CallTimedOut,
-    ClientPolicy,
     Ending,
     Execute,
     Request,
-    Retries,
-    SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -65,7 +60,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
 )
 from hearsay.system_under_test.gossip_raft.core.types import NOT_A_LIST
-from hearsay.workloads.client_options import ClientOptions, Contact
 from hearsay.workloads.transactional import SPOILT
 
 MAY_LAG: Final = frozenset({"broadcast", "kafka", "watch"})
@@ -80,15 +74,6 @@ class UnsupportedCall(BadInput):
 
     def __init__(self, call: Call) -> None:
         super().__init__(f"the key-value store has no command for {describe_call(call)!r}")
-
-
-def policy_of(clients: ClientOptions) -> ClientPolicy:
-    """Return how the sessions of such clients choose nodes and repeat requests."""
-    return ClientPolicy(
-        retries=Retries(clients.retries.value),
-        roams=clients.clients is Contact.ROAMING,
-        follows=clients.clients is Contact.LEADER,
-    )
 
 
 def consistencies_of(reads: str) -> tuple[Consistency, ...]:
@@ -342,21 +327,3 @@ def _stored(value: Scalar) -> core.Scalar:
     # True == 1 and 1.0 == 1 would make two writes look alike to a checker.
     assert not isinstance(value, bool | float), f"cannot store a bool or a float: {value!r}"
     return value
-
-
-# --------------------------------------------------------------------------------------
-# How long the clients of the built-in cluster wait, in live and simulated runs alike.
-
-GRACE_MS: Final = 1000
-"""The driver waits this much longer for a call than the client of the built-in cluster does.
-
-So the client times out first, and its more informative error goes into the history.
-"""
-
-
-def session_timeouts(options: RunOptions) -> SessionTimeouts:
-    """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
-    return SessionTimeouts(
-        attempt=Nanos(options.operation_timeout_ms * MS // 2),
-        operation=Nanos(options.operation_timeout_ms * MS),
-    )

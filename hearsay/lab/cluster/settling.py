@@ -1,4 +1,7 @@
-"""Decide whether a cluster agrees on a leader and a log, and else what each node waits for."""
+"""Decide whether a cluster agrees on a leader and a log, and else what each node waits for.
+
+Live and simulated runs share these rules.
+"""
 
 from __future__ import annotations
 
@@ -200,12 +203,6 @@ def _record(status: Status, node: NodeId) -> GossipRecord | None:
 
 def _position(position: Position) -> str:
     return f"{position.index} of term {position.term}"
-
-
-# --------------------------------------------------------------------------------------
-# Decide from the status of its nodes whether a cluster is connected, and whether it is at rest.
-#
-# Live and simulated runs share these rules.
 
 
 def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:

@@ -6,10 +6,8 @@ More options configure its nodes; 'hearsay docs cluster' lists them.
 
 from __future__ import annotations
 
-import asyncio
-import itertools
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -17,18 +15,13 @@ from typing import Final, Literal, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
-from hearsay.histories.call import Call, Outcome
+from hearsay.lab.cluster.admin import Control
 from hearsay.lab.cluster.client_log import ClientLog
+from hearsay.lab.cluster.client_policy import GRACE_MS, policy_of, session_timeouts
 from hearsay.lab.cluster.gateway_client import ACK_PORT, HTTP_PORT, GatewayClient, gateway_problem
-from hearsay.lab.cluster.requests import (
-    GRACE_MS,
-    consistencies_of,
-    outcome_of,
-    policy_of,
-    requests_of,
-    session_timeouts,
-)
-from hearsay.lab.cluster.settling import disagreement, disconnection, is_recovering, rest, waits
+from hearsay.lab.cluster.requests import consistencies_of
+from hearsay.lab.cluster.session_client import SessionClient
+from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
 from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
 from hearsay.lab.own_faults import (
     CLOCK_CUT,
@@ -38,24 +31,17 @@ from hearsay.lab.own_faults import (
     PULL_CUT,
     TRANSFER_CUT,
 )
-from hearsay.nemesis.conditions import Evidence
+from hearsay.nemesis.evidence import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import clients_of
-from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Retries
-from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss, outsiders
+from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
-    Administration,
-    Consistency,
-    GetStatus,
-    Message,
     RemoveServer,
-    Results,
-    Status,
     TransferLeadership,
 )
-from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId, Term
+from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     GATEWAY_MODULE,
@@ -63,19 +49,14 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     NodeSpec,
 )
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     HEADER_BYTES,
-    is_snapshot,
     payload_at,
 )
-from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.mutants import with_bug
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
-    Administrator,
-    Connections,
-    GrpcClient,
-    Redirects,
-)
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import Redirects
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import module_command
 from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
@@ -350,112 +331,3 @@ def _names(nodes: Sequence[Node]) -> tuple[NodeId, ...]:
 
 
 system: Final = GossipRaft()
-
-
-# --------------------------------------------------------------------------------------
-# Make the calls of a workload to a live gossip-Raft cluster.
-
-
-class SessionClient:
-    """A client that translates calls into requests of one session, and replies into outcomes.
-
-    Read requests use the consistency levels given as ``reads``, unless the workload itself
-    asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
-    """
-
-    def __init__(
-        self,
-        session: GrpcClient,
-        workload: str,
-        reads: Sequence[Consistency],
-        gateway: GatewayClient | None = None,
-    ) -> None:
-        self._gateway = gateway
-        self._session = session
-        self._workload = workload
-        self._reads = reads
-        self.asked = ""
-
-    async def call(self, call: Call) -> Outcome:
-        if self._gateway is not None and self._gateway.has_route(call):
-            self.asked = ""
-            return await self._gateway.call(call)
-        first, *later = requests_of(call, self._workload, self._reads)
-        ending = await self._session.call(first)
-        while later and isinstance(ending, CallAnswered):
-            ending = await self._session.call(later.pop(0))
-        self.asked = self._session.asked or ""
-        return outcome_of(call, ending)
-
-    async def close(self) -> None:
-        await self._session.close()
-        if self._gateway is not None:
-            await self._gateway.close()
-
-
-# --------------------------------------------------------------------------------------
-# Observe and administer the nodes of a live cluster, directly and not through the proxies.
-
-STATUS_TIMEOUT_S: Final = 0.5
-ADMINISTRATION_TIMEOUT_S: Final = 5.0
-
-
-class Control:
-    """The harness's own connections to the nodes, which listen at ``addresses``."""
-
-    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
-        self._addresses = addresses
-        self._cluster = cluster
-        self._connections = {
-            node: Connections({node: address}, cluster) for node, address in addresses.items()
-        }
-        self._requests = itertools.count(1)
-
-    async def statuses(self) -> dict[NodeId, Status]:
-        """Return the status of every node that answers."""
-        answers = await asyncio.gather(*map(self._status, self._addresses))
-        return {node: s for node, s in zip(self._addresses, answers, strict=True) if s is not None}
-
-    async def obstacle(self, node: NodeId, *, stays: bool) -> str | None:
-        """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
-
-        No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
-        its disk, and ``False`` if it would be removed from the cluster.
-        """
-        statuses = await self.statuses()
-        sound = [other for other, status in statuses.items() if not is_recovering(other, status)]
-        memberships = [status.membership for status in statuses.values()]
-        return obstacle_to_loss(node, memberships, sound, stays=stays)
-
-    async def outsiders(self, nodes: Sequence[NodeId]) -> tuple[NodeId, ...] | None:
-        """Return which of ``nodes`` are not members; ``None`` if nobody can tell yet."""
-        statuses = (await self.statuses()).values()
-        # Without a leader, all who answer may have missed a removal, or lost it with their disks.
-        has_leader = any(status.role == "leader" for status in statuses)
-        return outsiders(nodes, statuses) if has_leader else None
-
-    async def administer(self, request: Administration, success: str) -> Evidence:
-        """Send ``request`` to the leader; report the text ``success`` if it succeeds."""
-        async with Administrator(self._addresses, self._cluster) as administrator:
-            try:
-                answer = await administrator.ask(request, ADMINISTRATION_TIMEOUT_S)
-            except NotConnected as error:
-                return Evidence(str(error), effect=False)
-        if isinstance(answer, Results):
-            return Evidence(success, effect=True)
-        return Evidence(answer.reason, effect=False)
-
-    async def disconnect(self, *nodes: NodeId) -> None:
-        """Close the connections to ``nodes``; new ones are made when they are needed."""
-        for node in nodes:
-            await self._connections[node].close()
-
-    async def _status(self, node: NodeId) -> Status | None:
-        question = Message(
-            "harness", node, RequestId(next(self._requests)), Term(0), (), GetStatus()
-        )
-        try:
-            answer = await self._connections[node].ask(question, STATUS_TIMEOUT_S)
-        except (NotConnected, NoAnswer, CodecError):
-            return None
-        return answer.body if isinstance(answer.body, Status) else None

@@ -9,7 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.checker.linearizability.explanation.phrases import DUPLICATE, Acts
+from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Append, Failed, Ok
 from hearsay.histories.cluster.trace import (
@@ -26,14 +27,8 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for
 from hearsay.histories.op import Op, precedes
 from hearsay.histories.quantities import how_often
-from hearsay.judging.diagnosis import (
-    NOTHING,
-    Diagnosis,
-    culprit_of,
-    diagnose_by_faults,
-    faults_of,
-    name_of,
-)
+from hearsay.judging.diagnosis import NOTHING, Diagnosis, culprit_of, diagnose_by_faults, name_of
+from hearsay.judging.fault_context import faults_of
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.surroundings import Surroundings
 

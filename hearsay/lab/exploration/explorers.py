@@ -14,7 +14,7 @@ from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.simulation.network import PriorityOptions
+from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions
 
 Explorer: TypeAlias = Callable[[Plan], Plan]
 """A function that turns the plan that was drawn from a seed into the one to run."""

@@ -22,7 +22,7 @@ from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import SkewClock
-from hearsay.nemesis.faults.disk import FileFault, FlipBit
+from hearsay.nemesis.faults.damage import FileFault, FlipBit
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.planning.faults import fitting_schedule
@@ -30,11 +30,11 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.shrinking.candidate import without_triggers
-from hearsay.shrinking.search import start_of
+from hearsay.shrinking.simplification import without_triggers
+from hearsay.shrinking.target_failure import start_of
 from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.generators.combinators import script_of
+from hearsay.workloads.generators.scripted import script_of
 from hearsay.workloads.options import with_settings
 
 _STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}

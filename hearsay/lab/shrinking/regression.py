@@ -18,7 +18,8 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput
 from hearsay.base.files import read_json, writing
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Signature, by_signature
+from hearsay.checker.signature import Signature, by_signature
+from hearsay.checker.verdict import Invalid
 from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
@@ -30,7 +31,7 @@ from hearsay.runs.provenance import record_of
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.generators.combinators import ScriptedCall
+from hearsay.workloads.generators.scripted import ScriptedCall
 
 
 class Regression(Struct, frozen=True, kw_only=True):

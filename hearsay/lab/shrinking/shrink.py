@@ -23,20 +23,21 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import MS
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin, descend
-from hearsay.checker.verdict import Invalid, Signature, Verdict, by_signature
+from hearsay.checker.signature import Signature, by_signature
+from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.schedule import Timed
-from hearsay.shrinking.candidate import (
+from hearsay.shrinking.simplification import (
     as_kill,
     certain,
     simpler_calls,
     simpler_faults,
     without_triggers,
 )
-from hearsay.workloads.generators.combinators import ScriptedCall, script_of
+from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 
 Item = TypeVar("Item")
 

@@ -20,13 +20,13 @@ from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
-from hearsay.shrinking.candidate import retarget
+from hearsay.shrinking.simplification import retarget
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
-from hearsay.workloads.generators.combinators import ScriptedCall
+from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 
 QUICKLY: Final = 10 * SECOND

@@ -14,7 +14,8 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.nemesis import schedule as schedules
 from hearsay.runs.provenance import record_of
 from hearsay.runs.record import RunRecord
-from hearsay.runs.store import RunDirectory, RunStore, seal
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.trace_digests import seal
 from hearsay.runs.workload_file import workload_of
 
 
@@ -38,10 +39,6 @@ def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDi
             write_trace(run.nodes / node / "trace.jsonl", events)
     seal(run)
     return run
-
-
-# --------------------------------------------------------------------------------------
-# Judge a simulated run, and store it unless it is valid.
 
 
 def run_and_judge_simulated(

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.formats.codec import Codec, HistoryEntry, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import Codec, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.banks import Banks
 from hearsay.histories.formats.codecs.containers import Queues, Sets
 from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
@@ -14,6 +14,7 @@ from hearsay.histories.formats.codecs.logs import OffsetLogs
 from hearsay.histories.formats.codecs.registers import Registers, Texts
 from hearsay.histories.formats.codecs.transactions import ANY_STORE
 from hearsay.histories.formats.codecs.versions import Versions
+from hearsay.histories.formats.entry import HistoryEntry
 
 _CODECS: Final[tuple[Codec, ...]] = (
     ANY_STORE,
@@ -59,10 +60,6 @@ def _can_read(codec: Codec, calls: Iterable[HistoryEntry]) -> bool:
     except Unreadable:
         return False
     return True
-
-
-# --------------------------------------------------------------------------------------
-# Parse histories in which a read of nil means "the key was absent", never "not recorded".
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,15 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import Call, Read, Transfer, Txn
-from hearsay.histories.formats.codec import (
-    Data,
-    HistoryEntry,
-    LeftOut,
-    Members,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     NIL,
     Objects,
@@ -25,6 +17,7 @@ from hearsay.histories.formats.codecs.base import (
     scalar,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
 
 
 @dataclass(frozen=True, slots=True)

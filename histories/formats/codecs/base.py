@@ -21,17 +21,14 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import NotAValue
 from hearsay.histories.formats.codec import (
-    Data,
     Exchange,
-    HistoryEntry,
     LeftOut,
-    Members,
     Reading,
     Unreadable,
     Vocabulary,
-    freeze_data,
     unknown_field,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members, freeze_data
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL: Final = LeftOut("reads that answered nil")

@@ -20,14 +20,7 @@ from hearsay.histories.call import (
     Read,
     Remove,
 )
-from hearsay.histories.formats.codec import (
-    Data,
-    Exchange,
-    HistoryEntry,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import Exchange, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     Objects,
     answered_with,
@@ -39,6 +32,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_answer,
     unused_argument,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.values import identity
 
 

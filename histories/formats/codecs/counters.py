@@ -8,15 +8,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
-from hearsay.histories.formats.codec import (
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     NIL,
     Objects,
@@ -29,6 +21,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_argument,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _TELL_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
 NO_SUM: Final = LeftOut("reads whose answer is not a number")

@@ -7,9 +7,10 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codec import Data, HistoryEntry, Reading, Vocabulary
+from hearsay.histories.formats.codec import Reading, Vocabulary
 from hearsay.histories.formats.codecs.base import Objects, answered_with, scalar, unused_fields
 from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,15 +9,7 @@ from typing import ClassVar, Final, Self
 from msgspec import structs
 
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
-from hearsay.histories.formats.codec import (
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     in_edn,
     in_words,
@@ -27,6 +19,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_argument,
 )
 from hearsay.histories.formats.codecs.transactions import STORE
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""

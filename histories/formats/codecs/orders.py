@@ -7,9 +7,10 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codec import Data, HistoryEntry, LeftOut, Reading, Vocabulary
+from hearsay.histories.formats.codec import LeftOut, Reading, Vocabulary
 from hearsay.histories.formats.codecs.base import KeyNames, Objects, answered_with, scalar
 from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _ODD_SUBKEY: Final = LeftOut("values of subkeys that are not their names, taken as present")
 _READ: Final = Txn("", ())

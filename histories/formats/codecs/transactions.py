@@ -17,16 +17,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.formats.codec import (
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Members,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     REFUSED,
     KeyNames,
@@ -40,6 +31,7 @@ from hearsay.histories.formats.codecs.base import (
     scalar,
     unused_argument,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
 
 STORE: Final = ""
 """The ``Txn.key`` of transactions that all share one store, which needs no name."""

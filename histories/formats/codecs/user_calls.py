@@ -19,16 +19,14 @@ from hearsay.histories.errors import NotAValue
 from hearsay.histories.formats.codec import (
     Codec,
     Exchange,
-    HistoryEntry,
-    Members,
     Reading,
     Unreadable,
     Vocabulary,
-    freeze_data,
     unknown_field,
 )
 from hearsay.histories.formats.codecs.any import STOCK, first_fitting
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
+from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
 from hearsay.histories.user_calls import all_classes, build_call, classes_seen_by, declared_fields
 from hearsay.histories.values import same
 

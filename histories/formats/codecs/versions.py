@@ -7,15 +7,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Ok, Put, Read
-from hearsay.histories.formats.codec import (
-    Data,
-    Exchange,
-    HistoryEntry,
-    LeftOut,
-    Reading,
-    Unreadable,
-    Vocabulary,
-)
+from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     KeyNames,
     Objects,
@@ -29,6 +21,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_argument,
     unused_fields,
 )
+from hearsay.histories.formats.entry import Data, HistoryEntry
 
 NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 

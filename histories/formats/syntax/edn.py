@@ -25,8 +25,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.histories.formats.codec import Data, Members
 from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.entry import Data, Members
 
 DEPTH_MAX: Final = 64
 DIGITS_MAX: Final = 4000

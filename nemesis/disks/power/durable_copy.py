@@ -22,7 +22,7 @@ from typing import Final
 
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power import inodes
-from hearsay.nemesis.disks.power.inodes import SECTOR, choose_survivors, surviving_size
+from hearsay.nemesis.disks.power.torn_writes import SECTOR, choose_survivors, surviving_size
 from hearsay.nemesis.supervisor.call import SystemCall, WriteSpan
 
 PAGE: Final = 4096

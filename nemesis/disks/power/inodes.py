@@ -5,15 +5,14 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import random
 import resource
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from hearsay.nemesis.conditions import Tearing
+from hearsay.nemesis.disks.power.torn_writes import SECTOR
 
 Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
@@ -130,37 +129,3 @@ def _next_extent(file: int, offset: int, size: int) -> tuple[int, int]:
         if error.errno != errno.ENXIO:
             raise
         return size, size
-
-
-# --------------------------------------------------------------------------------------
-# Choose which of a file's unsynced sectors reach the disk as the power fails.
-
-SECTOR: Final = 512
-"""The bytes that a disk writes all or not at all."""
-
-
-def choose_survivors(
-    changed: Sequence[int], synced_size: int, torn: Tearing, rng: random.Random
-) -> Sequence[int]:
-    """Return the sectors among ``changed`` that survive; both are ascending offsets.
-
-    1. At least one sector is lost. If ``torn``, and there are several, at least one survives.
-    2. Unless ``torn`` is "sectors", no gap is left in what was appended beyond ``synced_size``:
-       ext4 and XFS write data before the size that covers them, and many logs count on that.
-    """
-    if not torn or len(changed) <= 1:
-        return ()
-    count = rng.randrange(1, len(changed))
-    if torn == "prefix" or (torn is True and rng.choice((True, False))):
-        return changed[:count]
-    chosen = sorted(rng.sample(changed, count))
-    if torn == "sectors":
-        return chosen
-    overwritten = [offset for offset in chosen if offset + SECTOR <= synced_size]
-    appended = [offset for offset in changed if offset + SECTOR > synced_size]
-    return overwritten + appended[: count - len(overwritten)]
-
-
-def surviving_size(synced_size: int, size: int, survivors: Sequence[int]) -> int:
-    """Return the size of a file after the loss; a truncation survives if any sector does."""
-    return min(size, max(synced_size, survivors[-1] + SECTOR)) if survivors else synced_size

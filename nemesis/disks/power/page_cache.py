@@ -17,17 +17,18 @@ import random
 import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import datetime
 from itertools import chain
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
-from hearsay.base.files import mounted_in, walk
-from hearsay.nemesis.conditions import Evidence, Tearing
-from hearsay.nemesis.disks.power import inodes
+from hearsay.base.mounts import mounted_in, walk
+from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
+from hearsay.nemesis.disks.power.durable_entries import DurableEntries
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
+from hearsay.nemesis.evidence import Evidence
 
 _BEHIND: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
@@ -286,164 +287,3 @@ class PageCache:
         prefix = f"{self._directory}/"
         named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_NAMED_MAX])
         return named + (f" and {len(paths) - _NAMED_MAX:,} more" if len(paths) > _NAMED_MAX else "")
-
-
-# --------------------------------------------------------------------------------------
-# What the disk certainly holds of a node's directories: their entries at their last syncs.
-
-_Listings: TypeAlias = dict[Inode, Mapping[str, Inode]]
-"""For each directory, the inode behind each of its names."""
-
-
-class DurableEntries:
-    """The names that files, links and directories below ``root`` have after a power loss.
-
-    A rename is never undone by half: a sync of either of its directories counts for both.
-    """
-
-    def __init__(self, root: Path) -> None:
-        self._root = root
-        self._pins: dict[Inode, int] = {}
-        self._durable: _Listings = {}
-        self._at_rest: _Listings = {}
-        self._tied: dict[Inode, frozenset[Inode]] = {}
-
-    def __contains__(self, inode: Inode) -> bool:
-        """Return whether a power loss may bring the file back, even if it has no name now."""
-        return inode in self._pins
-
-    def rest(self) -> None:
-        self._at_rest = self._list(self._directories(self._root))
-
-    def wake(self) -> None:
-        """Count the directories as synced that somebody else has changed since ``rest``."""
-        now = self._list(self._directories(self._root))
-        for directory, names in now.items():
-            if self._at_rest.get(directory) != names:
-                self.sync(directory)
-
-    def sync(self, directory: Inode) -> None:
-        if directory not in self._pins:
-            self._directories(self._root)  # It may be new.
-        if directory in self._pins:
-            self._durable |= self._list(self._tied.get(directory, [directory]))
-
-    def sync_all(self) -> None:
-        self._durable |= self._list(self._directories(self._root))
-
-    def move(self, old: Path, new: Path) -> None:
-        """Note a rename that is about to happen."""
-        if old.parent == new.parent or not new.is_relative_to(self._root):
-            return
-        with suppress(FileNotFoundError, NotADirectoryError):  # The rename is going to fail.
-            if old.is_relative_to(self._root):
-                ends = [self._pin(path.parent) for path in (old, new)]
-                group = frozenset(ends).union(*(self._tied.get(end, ()) for end in ends))
-                self._tied |= dict.fromkeys(group, group)
-            elif stat.S_ISDIR(old.lstat().st_mode):  # Its syncs out there were not followed.
-                self._durable |= self._list(self._directories(old))
-
-    def forget_deleted(self) -> None:
-        """Let go of the files that have no name, and would get none back."""
-        named = {inode for names in self._durable.values() for inode in names.values()}
-        for inode in self._pins.keys() - named - self._tied.keys():
-            if not os.fstat(self._pins[inode]).st_nlink:
-                os.close(self._pins.pop(inode))
-                self._durable.pop(inode, None)
-
-    def roll_back(self, is_chosen: Callable[[Path], bool]) -> tuple[list[Path], dict[Inode, Inode]]:
-        """Undo all creations, renames and deletions that were not synced; remove only chosen files.
-
-        Returns:
-            The paths that changed; and for each file that was made anew, the one that it replaces.
-        """
-        wanted = dict(self._tree(self._root, self._pin(self._root), ()))
-        undone = set()
-        present = {}
-        originals = {}
-        for path, status in reversed(walk(self._root).items()):
-            is_file = not stat.S_ISDIR(status.st_mode)
-            if self._stays(status, wanted.get(path)) or (is_file and not is_chosen(path)):
-                present[inode_of(status)] = path
-            elif is_file:
-                path.unlink()
-                undone.add(path)
-            elif not any(path.iterdir()):
-                path.rmdir()
-                undone.add(path)
-        mounted = mounted_in(self._root)
-        for path, inode in wanted.items():
-            is_foreign = path.parent.resolve() != path.parent or mounted & set(path.parents)
-            if not os.path.lexists(path) and path.parent.is_dir() and not is_foreign:
-                self._recreate(self._pins[inode], path, present.get(inode))
-                present[inode], originals[inode_of(path.lstat())] = path, inode
-                undone.add(path)
-        return sorted(undone), originals
-
-    def close(self) -> None:
-        """Forget everything; the next ``wake`` counts all entries as synced."""
-        while self._pins:
-            os.close(self._pins.popitem()[1])
-        self._durable, self._at_rest, self._tied = {}, {}, {}
-
-    def _pin(self, path: Path) -> Inode:
-        descriptor = inodes.pin(path)
-        inode = inode_of(os.fstat(descriptor))
-        if self._pins.setdefault(inode, descriptor) != descriptor:
-            os.close(descriptor)
-        return inode
-
-    def _directories(self, top: Path) -> list[Inode]:
-        found = []
-        below = (path for path, status in walk(top).items() if stat.S_ISDIR(status.st_mode))
-        for directory in (top, *below):
-            with suppress(FileNotFoundError):
-                found.append(self._pin(directory))
-        return found
-
-    def _list(self, directories: Iterable[Inode]) -> _Listings:
-        """List them until nothing changes: a rename that is under way can hide both its names."""
-        before: _Listings | None = None
-        while (now := {each: dict(self._names(each)) for each in directories}) != before:
-            before = dict(now)
-        return dict(now)
-
-    def _names(self, directory: Inode) -> Iterator[tuple[str, Inode]]:
-        with suppress(FileNotFoundError), os.scandir(inodes.path_of(self._pins[directory])) as all_:
-            for entry in all_:
-                if entry.is_symlink() or entry.is_file() or entry.is_dir():
-                    with suppress(FileNotFoundError):
-                        yield entry.name, self._pin(Path(entry))
-
-    def _tree(
-        self, path: Path, inode: Inode, above: tuple[Inode, ...]
-    ) -> Iterator[tuple[Path, Inode]]:
-        for name, child in self._durable.get(inode, {}).items():
-            if child not in above:
-                yield path / name, child
-                yield from self._tree(path / name, child, (*above, inode))
-
-    def _stays(self, status: os.stat_result, wanted: Inode | None) -> bool:
-        if stat.S_ISDIR(status.st_mode):
-            return wanted is not None and stat.S_ISDIR(os.fstat(self._pins[wanted]).st_mode)
-        is_followed = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)
-        return inode_of(status) == wanted or not is_followed
-
-    @staticmethod
-    def _recreate(pin: int, path: Path, other_name: Path | None) -> None:
-        status = os.fstat(pin)
-        if stat.S_ISDIR(status.st_mode):
-            path.mkdir()
-        elif stat.S_ISLNK(status.st_mode):
-            path.symlink_to(os.readlink("", dir_fd=pin))
-        elif other_name is not None:
-            path.hardlink_to(other_name)
-        else:
-            with (
-                inodes.unlocked(inodes.path_of(pin)) as source,
-                inodes.opened(path, os.O_RDWR | os.O_CREAT | os.O_EXCL) as target,
-            ):
-                inodes.mirror(source, target)
-        os.lchown(path, status.st_uid, status.st_gid)
-        if not stat.S_ISLNK(status.st_mode):
-            path.chmod(stat.S_IMODE(status.st_mode))

@@ -18,16 +18,18 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.files import walk
 from hearsay.base.globs import matches
+from hearsay.base.mounts import walk
 from hearsay.base.wall_clock import monotonic_seconds, pause, utc_now
-from hearsay.nemesis.conditions import Evidence, Tearing
+from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.damage import name_in
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
 from hearsay.nemesis.disks.power.page_cache import PageCache
+from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-import json
 import random
-from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Collection, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -16,10 +14,14 @@ import msgspec
 
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.cluster.messages import MessageWriter
-from hearsay.nemesis.conditions import CLIENTS, UNMET, Evidence, Link
-from hearsay.nemesis.links.conditions import Condition, Cut, Flapping, fate_of_request
-from hearsay.nemesis.links.layer import Gate, LinkLayer
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.evidence import UNMET, Evidence
+from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
+from hearsay.nemesis.links.layer import LinkLayer
+from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.maelstrom.services import MALFORMED, Service, all_services, error
+from hearsay.nemesis.links.sampling import fate_of_request
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 
 
 class Message(msgspec.Struct, gc=False):
@@ -264,165 +266,3 @@ def quote(text: bytes) -> str:
     """Return the beginning of what a node has printed, for an error message."""
     shown = text[:_QUOTED_MAX].decode(errors="replace").strip() or "an empty line"
     return shown + (" ..." if len(text) > _QUOTED_MAX else "")
-
-
-# --------------------------------------------------------------------------------------
-# The services that Maelstrom offers to nodes: key-value stores of three kinds, and a clock.
-#
-# Each behaves as badly as its guarantee allows, to catch nodes that assume a stronger guarantee.
-
-Body: TypeAlias = Mapping[str, Any]
-Service: TypeAlias = Callable[[str, Body], dict[str, Any]]
-"""Takes the name of a client and the body of its request; returns the body of the answer."""
-_Stamped: TypeAlias = tuple[float, Any]
-
-NOT_SUPPORTED: Final = 10
-MALFORMED: Final = 12
-NO_SUCH_KEY: Final = 20
-NOT_AS_EXPECTED: Final = 22
-
-REPLICAS: Final = 5
-"""The number of replicas of ``lww-kv``."""
-CLOCKS_APART: Final = 5
-"""The largest clock skew between replicas of ``lww-kv``, in ticks; a clock ticks once per write."""
-VERSIONS_MAX: Final = 32
-"""The number of a key's recent values that ``seq-kv`` keeps for stale answers."""
-STALE_ANSWERS_MAX: Final = 3
-"""After so many stale answers about a key, ``seq-kv`` shows what was the latest at the first."""
-
-
-def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
-    """Execute one request on ``values``, and return the body of the answer."""
-    kind = body["type"]
-    key = key_of(body)
-    is_new = key not in values
-    match kind:
-        case "read" if not is_new:
-            return {"type": "read_ok", "value": values[key]}
-        case "write":
-            values[key] = body["value"]
-        case "cas" if is_new and body.get("create_if_not_exists"):
-            values[key] = body["to"]
-        case "cas" if not is_new and values[key] != body["from"]:
-            return error(NOT_AS_EXPECTED, f"expected {body['from']!r}, found {values[key]!r}")
-        case "cas" if not is_new:
-            values[key] = body["to"]
-        case "read" | "cas":
-            return error(NO_SUCH_KEY, f"there is no key {key}")
-        case _:
-            return error(NOT_SUPPORTED, f"unsupported request type {kind!r}")
-    return {"type": f"{kind}_ok"}
-
-
-def key_of(body: Body) -> str:
-    """Return the request's key as canonical JSON text, since a key may be any JSON value."""
-    return json.dumps(body.get("key"), sort_keys=True)
-
-
-def error(code: int, text: str) -> dict[str, Any]:
-    return {"type": "error", "code": code, "text": text}
-
-
-class LinearizableStore:
-    """The service ``lin-kv``: every request sees all earlier ones."""
-
-    def __init__(self) -> None:
-        self._values: dict[str, Any] = {}
-
-    def answer(self, client: str, body: Body) -> dict[str, Any]:
-        del client
-        return execute(self._values, body)
-
-
-class SequentialStore:
-    """The service ``seq-kv``: a client stays in the past until it changes something.
-
-    A request that changes nothing in the state that its client last saw is answered from there: a
-    read, a failing compare-and-set, a write of the same value.  Any other applies to the latest
-    state.  A client that keeps asking for a key catches up, too, so that polling works.
-    """
-
-    def __init__(self) -> None:
-        self._versions: defaultdict[str, deque[tuple[int, dict[str, Any]]]] = defaultdict(
-            lambda: deque([(0, {})], maxlen=VERSIONS_MAX)
-        )
-        """For each key, the times of its last changes, each with a store of only that key."""
-        self._now = 0
-        self._seen: Counter[str] = Counter()
-        self._waits: dict[tuple[str, str], tuple[int, int]] = {}
-        """For a client and a key: the time of the first stale answer, and how many there were."""
-
-    def answer(self, client: str, body: Body) -> dict[str, Any]:
-        key = key_of(body)
-        versions = self._versions[key]
-        since, stale = self._waits.pop((client, key), (0, 0))
-        seen = max(self._seen[client], versions[0][0], since if stale == STALE_ANSWERS_MAX else 0)
-        past = next(values for at, values in reversed(versions) if at <= seen)
-        answer = execute(values := dict(past), body)
-        if values != past:
-            answer = execute(values := dict(versions[-1][1]), body)
-            seen = self._now = self._now + 1
-            if values != versions[-1][1]:
-                versions.append((seen, values))
-        elif seen < versions[-1][0]:
-            self._waits[client, key] = (since, stale + 1) if seen < since else (self._now, 1)
-        self._seen[client] = seen
-        return answer
-
-
-class LastWriteWins:
-    """The service ``lww-kv``: independent replicas that keep the write with the latest time.
-
-    A random replica answers each request. Then a random replica sends its values to another.
-    """
-
-    def __init__(self, rng: random.Random) -> None:
-        self._rng = rng
-        self._now = count(1)
-        self._replicas: list[dict[str, _Stamped]] = [{} for _ in range(REPLICAS)]
-        self._spreading: set[str] = set()
-        """The keys on which the replicas differ."""
-
-    def answer(self, client: str, body: Body) -> dict[str, Any]:
-        del client
-        replica, source, target = self._rng.choices(self._replicas, k=3)
-        key = key_of(body)
-        values = {key: replica[key][1]} if key in replica else {}
-        answer = execute(values, body)
-        if answer["type"] in {"write_ok", "cas_ok"}:
-            # The last term breaks ties, or the replicas might never agree.
-            stamp = next(self._now) + self._rng.randint(0, CLOCKS_APART) + self._rng.random()
-            self._keep_latest(replica, key, (stamp, values[key]))
-        for spread in self._spreading & source.keys():
-            self._keep_latest(target, spread, source[spread])
-        return answer
-
-    def _keep_latest(self, replica: dict[str, _Stamped], key: str, heard: _Stamped) -> None:
-        if key not in replica or heard[0] > replica[key][0]:
-            replica[key] = heard
-            self._spreading.add(key)
-            if all(other.get(key) is heard for other in self._replicas):
-                self._spreading.remove(key)
-
-
-class TimestampOracle:
-    """The service ``lin-tso``: each answer is a larger number than all before."""
-
-    def __init__(self) -> None:
-        self._numbers = count()
-
-    def answer(self, client: str, body: Body) -> dict[str, Any]:
-        del client
-        if body["type"] != "ts":
-            return error(NOT_SUPPORTED, f"unsupported request type {body['type']!r}")
-        return {"type": "ts_ok", "ts": next(self._numbers)}
-
-
-def all_services(rng: random.Random) -> dict[str, Service]:
-    """Return new services, by their names."""
-    return {
-        "lin-kv": LinearizableStore().answer,
-        "seq-kv": SequentialStore().answer,
-        "lww-kv": LastWriteWins(rng).answer,
-        "lin-tso": TimestampOracle().answer,
-    }

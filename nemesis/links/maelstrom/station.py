@@ -4,34 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import os
-import random
 import socket
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
-from pathlib import Path
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.names import NodeId
-from hearsay.base.wall_clock import RunClock
-from hearsay.histories.cluster.messages import MessageWriter
-from hearsay.nemesis.links.conditions import (
-    Crowded,
-    HalfOpen,
-    Refusing,
-    RpcFault,
-    Severing,
-    SlowClose,
-    Splitting,
-)
+from hearsay.nemesis.links.maelstrom.line_stream import LineStream
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
-from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.nodes import Attachment, Launch
 from hearsay.system_under_test.processes.child import ChildProcess
-from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 
 GREETING_MAX_S: Final = 10.0
 GREETING_MAX_S_PER_NODE: Final = 0.3
@@ -201,144 +184,3 @@ class Station:
             self._listener = None
         for client in list(self._clients):
             client.close()
-
-
-# --------------------------------------------------------------------------------------
-# The ``Network`` of nodes that speak Maelstrom's protocol: a router, and a station for each.
-
-NEED_CONNECTIONS: Final = (Refusing, Crowded, HalfOpen, SlowClose, RpcFault, Splitting, Severing)
-NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
-
-
-class Stations(Attachment):
-    """A ``Network`` in which the stdin and stdout of every node lead to one router."""
-
-    def __init__(
-        self,
-        network: MaelstromNetwork,
-        nodes: Sequence[str],
-        workload: str,
-        rng: random.Random,
-        *,
-        clock: RunClock,
-        record: Path,
-    ) -> None:
-        """Reserve the clients' ports, and create the file ``record`` for all messages."""
-        self._addresses: dict[str, Address] = {}
-        self.by_node: Final[dict[str, Station]] = {}
-        topology = {"type": "topology", "topology": network.neighbours(nodes)}
-        with ExitStack() as opened:
-            writer = opened.enter_context(MessageWriter(record))
-            self.links = opened.enter_context(closing(Router(nodes, network, rng, clock, writer)))
-            for node in nodes:
-                port = opened.enter_context(closing(ReservedPort()))
-                self._addresses[node] = address = LOOPBACK, int(port.address.rpartition(":")[2])
-                init: dict[str, Any] = {"type": "init", "node_id": node, "node_ids": nodes}
-                greetings = (init, topology) if workload == "broadcast" else (init,)
-                station = Station(self.links, node, address, greetings, len(nodes))
-                self.by_node[node] = opened.enter_context(closing(station))
-            self._opened = opened.pop_all()
-
-    @asynccontextmanager
-    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
-        with self.by_node[node].pipes(process) as pipes:
-            yield Launch(("--pipes", *map(str, pipes)), pipes)
-
-    def host(self, name: str) -> None:
-        del name
-
-    def listener(self, node: str, service: str) -> Address:
-        del service
-        return self._addresses[node]
-
-    def address(self, source: str | None, target: str, service: str) -> Address:
-        del source
-        return self.listener(target, service)
-
-    def plug_in(self, node: Node) -> None:
-        del node
-
-    def close(self) -> None:
-        self._opened.close()
-
-
-# --------------------------------------------------------------------------------------
-# Read and write lines on pipes or a socket, without ever blocking the event loop.
-
-BUFFER_MAX: Final = 64 * 1024 * 1024
-"""The most bytes that wait for a reader; a longer line is also handed on in pieces."""
-_READ_MAX: Final = 64 * 1024
-
-
-class LineStream:
-    """Owns two descriptors.  It calls ``on_line`` for each whole line, and ``on_end`` once."""
-
-    def __init__(
-        self, source: int, sink: int, on_line: Callable[[bytes], None], on_end: Callable[[], None]
-    ) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._source = source
-        self._sink = sink
-        self._on_line = on_line
-        self._on_end = on_end
-        self._unfinished = bytearray()
-        self._unsent = bytearray()
-        self._is_open = True
-        self._is_clogged = False
-        os.set_blocking(source, False)
-        os.set_blocking(sink, False)
-        self._loop.add_reader(source, self._read)
-
-    def send(self, line: bytes) -> bool:
-        """Queue ``line``, which has no line end; return ``False`` if it is lost instead."""
-        if not self._is_open or len(self._unsent) > BUFFER_MAX:
-            return False
-        if not self._unsent:  # The lines of one turn of the loop share a system call.
-            self._loop.call_soon(self._write)
-        self._unsent += line + b"\n"
-        return True
-
-    def close(self) -> None:
-        """Close both descriptors, and drop what is unsent.  Repeating it is harmless."""
-        if self._is_open:
-            self._is_open = False
-            self._loop.remove_reader(self._source)
-            self._loop.remove_writer(self._sink)
-            os.close(self._source)
-            os.close(self._sink)
-            self._on_end()
-
-    def _read(self) -> None:
-        try:
-            data = os.read(self._source, _READ_MAX)
-        except BlockingIOError:
-            return
-        except ConnectionError:
-            data = b""
-        self._unfinished += data
-        if not data:
-            self.close()
-        elif len(self._unfinished) > BUFFER_MAX:
-            self._on_line(bytes(self._unfinished))
-            self._unfinished.clear()
-        elif b"\n" in data:
-            *lines, rest = bytes(self._unfinished).split(b"\n")
-            self._unfinished[:] = rest
-            for line in lines:
-                if self._is_open:
-                    self._on_line(line)
-
-    def _write(self) -> None:
-        if not self._is_open:
-            return
-        try:
-            del self._unsent[: os.write(self._sink, self._unsent)]
-        except BlockingIOError:
-            pass
-        except ConnectionError:  # The reader has ended, but its last lines may still be unread.
-            self._unsent.clear()
-        if self._unsent and not self._is_clogged:
-            self._loop.add_writer(self._sink, self._write)
-        elif self._is_clogged and not self._unsent:
-            self._loop.remove_writer(self._sink)
-        self._is_clogged = bool(self._unsent)

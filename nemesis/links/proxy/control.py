@@ -8,8 +8,9 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from typing import Final, TypeAlias, assert_never
 
-from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
     CallCondition,
     Condition,
@@ -26,9 +27,11 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.layer import UNIDENTIFIED, Gate, LinkLayer
+from hearsay.nemesis.links.layer import UNIDENTIFIED, LinkLayer
+from hearsay.nemesis.links.link_state import Gate
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.nemesis.links.proxy.tcp import Listener, Proxy
+from hearsay.nemesis.links.proxy.listener import Listener
+from hearsay.nemesis.links.proxy.tcp import Proxy
 
 MAIN: Final = ""
 """The default name of a node's port ("service"), for nodes that listen on only one."""

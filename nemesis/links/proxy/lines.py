@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from hearsay.nemesis.links.conditions import fate_of_request
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.sampling import fate_of_request
 
 
 class _Late(NamedTuple):

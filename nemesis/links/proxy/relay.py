@@ -25,14 +25,8 @@ from hyperframe.frame import (
     WindowUpdateFrame,
 )
 
-from hearsay.nemesis.links.conditions import (
-    OVERTAKEN_MAX_NS,
-    Fate,
-    RpcFaultKind,
-    fate_of_reply,
-    fate_of_request,
-)
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.conditions import RpcFaultKind
+from hearsay.nemesis.links.link_state import Gate
 from hearsay.nemesis.links.proxy.http2 import (
     HEADER_BYTES,
     PREFACE,
@@ -44,6 +38,7 @@ from hearsay.nemesis.links.proxy.http2 import (
     Outflow,
     Reset,
 )
+from hearsay.nemesis.links.sampling import OVERTAKEN_MAX_NS, Fate, fate_of_reply, fate_of_request
 
 DETAILS: Final = "error injected by the proxy"
 _ANSWER: Final[tuple[Header, ...]] = (

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
-import errno
 import socket
-from collections.abc import Callable, Iterator
-from contextlib import suppress
-from typing import Final
+from collections.abc import Iterator
 
-from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
-from hearsay.nemesis.links.layer import READ_MAX, Gate
-from hearsay.nemesis.links.proxy.connection import Address, Connection, refuse
+from hearsay.nemesis.links.link_state import READ_MAX, Gate
+from hearsay.nemesis.links.proxy.connection import Address, Connection
+from hearsay.nemesis.links.proxy.endpoint import refuse
 from hearsay.nemesis.links.proxy.lines import LineRelay
+from hearsay.nemesis.links.proxy.listener import Listener
 from hearsay.nemesis.links.proxy.relay import ConnectionRelay
-from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES
 
 
 class Proxy:
@@ -182,88 +178,3 @@ class Proxy:
 
     def _forget(self, connection: Connection) -> None:
         self._connections.pop(connection, None)
-
-
-# --------------------------------------------------------------------------------------
-# A listening socket on loopback that keeps working after file descriptors have run out.
-
-LOOPBACK: Final = "127.0.0.1"
-_BACKLOG: Final = 1024
-_ACCEPT_PAUSE_S: Final = 0.2
-
-
-class Listener:
-    """Listens on a free port of loopback and hands every accepted socket to ``admit``.
-
-    It is bound to the event loop that is running when it is created. That loop gets the error
-    ``NeedsHosts`` if a datagram arrives at the port.
-    """
-
-    def __init__(self, purpose: str, admit: Callable[[socket.socket], None]) -> None:
-        """Start listening immediately; ``purpose`` names the listener in error messages.
-
-        Raises:
-            ProxyUnavailable: The operating system has run out of ports or sockets.
-        """
-        self._loop = asyncio.get_running_loop()
-        self._admit = admit
-        self._resume: asyncio.TimerHandle | None = None
-        self._closed = False
-        try:
-            self._socket = socket.create_server((LOOPBACK, 0), backlog=_BACKLOG)
-        except OSError as error:
-            hint = f"; raise 'ulimit -n', or {USE_HOSTS}" if error.errno == errno.EMFILE else ""
-            raise ProxyUnavailable(f"cannot open a port for {purpose}: {error}{hint}") from error
-        self._socket.setblocking(False)
-        self.address: Final[Address] = self._socket.getsockname()
-        self._loop.add_reader(self._socket, self.accept)
-        self._datagrams: socket.socket | None = None
-        with suppress(OSError):  # Some other program has this port for UDP.
-            self._datagrams = socket.socket(type=socket.SOCK_DGRAM)
-            self._datagrams.bind(self.address)
-            self._loop.add_reader(self._datagrams, self._complain, self._datagrams, purpose)
-
-    def accept(self) -> None:
-        """Accept all waiting connections and pass them to ``admit``; do nothing once closed."""
-        for _ in range(0 if self._closed else _BACKLOG):
-            try:
-                accepted, _address = self._socket.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
-                return
-            except OSError as error:
-                if error.errno not in OUT_OF_RESOURCES:
-                    raise
-                self._pause()
-                return
-            self._admit(accepted)
-
-    def close(self) -> None:
-        """Stop listening.  Repeating it is harmless."""
-        if self._closed:
-            return
-        self._closed = True
-        if self._resume is not None:
-            self._resume.cancel()
-        self._loop.remove_reader(self._socket)
-        self._socket.close()
-        if self._datagrams is not None:
-            self._loop.remove_reader(self._datagrams)
-            self._datagrams.close()
-
-    def _complain(self, datagrams: socket.socket, purpose: str) -> None:
-        self._loop.remove_reader(datagrams)
-        raise NeedsHosts(
-            f"a UDP datagram was sent to the proxy for {purpose}, but proxies carry only TCP;"
-            f" {USE_HOSTS}"
-        )
-
-    def _pause(self) -> None:
-        # The socket stays readable while we are out of file descriptors. Without a pause, the event
-        # loop would spin on it and starve the connections that could free some.
-        if self._resume is not None:
-            self._resume.cancel()
-        self._loop.remove_reader(self._socket)
-        self._resume = self._loop.call_later(_ACCEPT_PAUSE_S, self._go_on)
-
-    def _go_on(self) -> None:
-        self._loop.add_reader(self._socket, self.accept)

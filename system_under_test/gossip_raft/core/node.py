@@ -16,9 +16,10 @@ from hearsay.histories.cluster.trace import (
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.changes import Changes
-from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections, Quorum
+from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
+from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
-from hearsay.system_under_test.gossip_raft.core.log.log import entry_digest, results_digest
+from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.messages import (
     BETWEEN_NODES,
     FROM_CLIENTS,
@@ -57,8 +58,9 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
+from hearsay.system_under_test.gossip_raft.core.replication.pull_server import Source
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
-from hearsay.system_under_test.gossip_raft.core.replication.replication import Puller, Source
+from hearsay.system_under_test.gossip_raft.core.replication.replication import Puller
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
 from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules

@@ -15,8 +15,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import load_con
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
-from hearsay.system_under_test.gossip_raft.runtime.records import log_to, print_role_changes
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
+from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready
 from hearsay.system_under_test.processes.signals import on_termination

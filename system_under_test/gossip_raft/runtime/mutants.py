@@ -25,8 +25,8 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 from hearsay.system_under_test.gossip_raft.core.messages import Message, PulledEntries, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
-from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import CONNECT_TIMEOUT_S, Connections

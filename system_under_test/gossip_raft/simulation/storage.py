@@ -8,14 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
 from hearsay.base.names import MS, NodeId
-from hearsay.nemesis.conditions import (
-    DiskCondition,
-    Evidence,
-    FailingSync,
-    Full,
-    ReadOnly,
-    SlowToSync,
-)
+from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
+from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     DamagedLog,
     Owner,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 
 def judged(text: str) -> Verdict:

@@ -7,7 +7,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 FIRST = "0: txn { read k.a; read k.b; append k.a 1 } -> [] | [] [0, 5]\n"
 

@@ -12,7 +12,7 @@ from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Ok, Poll, Send, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
 from tests.ops import op_of
 

@@ -8,7 +8,7 @@ from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 WRITTEN = """
     0: txn { send x 1 } -> 4                      [0, 1]

@@ -17,7 +17,7 @@ from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from tests.ops import op_of

@@ -17,7 +17,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.checker.oracle import is_linearization
 from tests.checker.random_histories import Shape, correct_history
 from tests.checker.verdicts import holds

@@ -11,10 +11,10 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.compiled.steps import CompiledCounterexample
 from hearsay.checker.linearizability.search.search import (
     SearchCounterexample,
     _Entry,

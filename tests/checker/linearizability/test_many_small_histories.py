@@ -13,11 +13,12 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Inconsistent, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.search import SearchCounterexample
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.notation import describe_call
 from tests.checker.oracle import is_linearizable

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.model import Model
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields

@@ -10,13 +10,14 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.explanation.minimal import minimal_part
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
+from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
+from hearsay.checker.model import Model
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 from tests.checker.oracle import is_linearizable, is_linearization

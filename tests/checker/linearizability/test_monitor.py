@@ -8,13 +8,14 @@ from typing import Any
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model
+from hearsay.checker.base import Budget
+from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.model import Model
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import ForeignCall
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history

@@ -14,14 +14,14 @@ from typing import Any, Final, assert_never, cast
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.base import Model
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.linearizability.near_linear.choose import MODELS, dispatch, dispatch_all
+from hearsay.checker.model import Model
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Int64s, to_columns
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.checker.linearizability.witness import verify
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history

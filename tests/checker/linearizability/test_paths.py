@@ -7,13 +7,14 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Deadline, Inconsistent, has_sums, has_values
+from hearsay.checker.base import Budget, Deadline
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
+from hearsay.checker.model import Inconsistent, has_sums, has_values
 from hearsay.checker.models.catalogue import MODELS, known_as
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.queues import Queue
@@ -22,7 +23,7 @@ from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.shortcuts import as_model
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES

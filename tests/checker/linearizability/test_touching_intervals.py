@@ -13,7 +13,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.ops import op_of, print_history
 
 MODEL = CasRegister()

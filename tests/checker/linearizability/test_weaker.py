@@ -9,19 +9,20 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Inconsistent, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import CompareAndSet, Failed, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 from tests.checker import verdicts

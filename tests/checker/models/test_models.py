@@ -6,10 +6,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from hearsay.checker.base import Choice, Inconsistent, Model
+from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import ForeignCall, Invalid, Valid
+from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import (
     Acquire,
     Add,
@@ -29,7 +30,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 Script = Sequence[tuple[Call, tuple[object, ...]]]
 TWO = (Enqueue("q", 2), ()), (Enqueue("q", 1), ())

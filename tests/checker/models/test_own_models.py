@@ -36,11 +36,12 @@ from hearsay.checker.linearizability.weaker.conditions import (
     WeakerChecker,
 )
 from hearsay.checker.models import shortcuts
-from hearsay.checker.models.guarded import Snapshot, with_first_states
+from hearsay.checker.models.guarded import with_first_states
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.snapshot import Snapshot
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
 from hearsay.histories.values import freeze
 from tests.checker.oracle import is_linearizable

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Inconsistent, has_values
+from hearsay.checker.model import Inconsistent, has_values
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.models.register import CasRegister, RegisterState
 from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Write

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from hearsay.checker.base import Inconsistent, Model
+from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome
 from hearsay.histories.history import History
 from tests.checker.oracles.vocabulary import Vocabulary

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import permutations, product
 from typing import Any, Final
 
-from hearsay.checker.base import Model
+from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import (
     Acquire,

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.raft.prefix import EMPTY, link
+from hearsay.checker.raft.log_digest import EMPTY, link
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,

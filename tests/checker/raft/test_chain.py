@@ -4,7 +4,7 @@ from hashlib import blake2b
 
 import pytest
 
-from hearsay.checker.raft.prefix import EMPTY, OutOfRange, link
+from hearsay.checker.raft.log_digest import EMPTY, OutOfRange, link
 from tests.checker.raft.scripts import chain
 
 

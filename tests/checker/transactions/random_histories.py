@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from hearsay.histories.call import Append, Micro, Ok, Read, Scalar, Txn, Value, Write
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
 from tests.checker.transactions.executors import (
     Database,

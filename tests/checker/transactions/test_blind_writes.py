@@ -8,7 +8,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.transactions.check import check
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 FRACTURED = """
     0: txn { write x 1; write y 1 }          [0, 30]
@@ -173,7 +173,9 @@ def test_a_read_after_an_own_write_can_break_read_committed(
 def test_a_read_after_an_own_append_adds_to_the_causal_past(
     chained_from: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.checker.transactions.polygraph.decide.CHAINED_FROM", chained_from)
+    monkeypatch.setattr(
+        "hearsay.checker.transactions.polygraph.visibility.CHAINED_FROM", chained_from
+    )
     text = """
         0: txn { append x 1; append y 1 }             [0, 30]
         1: txn { append x 2; read x } -> [1, 2]       [0, 10]

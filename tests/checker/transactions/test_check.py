@@ -10,7 +10,7 @@ from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.checker.verdicts import holds
 
 WRITE_SKEW = """

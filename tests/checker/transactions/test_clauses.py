@@ -6,7 +6,7 @@ import random
 from collections import Counter
 from itertools import product
 
-from hearsay.checker.transactions.polygraph.solve import Clauses
+from hearsay.checker.transactions.polygraph.cdcl import Clauses
 
 STATEMENTS = 9
 

@@ -14,7 +14,7 @@ from hearsay.checker.transactions import engine
 from hearsay.checker.transactions.cycles import graph
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
-from hearsay.checker.transactions.polygraph.missing import part_of
+from hearsay.checker.transactions.polygraph.subhistory import part_of
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.executors import Database, ReadCommitted, Shape, Stale, run
 from tests.processes import python

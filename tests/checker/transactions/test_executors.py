@@ -11,7 +11,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import judge
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.differential import judged
 from tests.checker.transactions.executors import (

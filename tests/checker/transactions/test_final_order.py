@@ -12,7 +12,7 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.judge import judge
 
 FIRST = "0: txn s { write x 1; write y 1 } [1, 5]"

@@ -12,7 +12,7 @@ from hearsay.checker.transactions.check import check
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Value
 from hearsay.histories.history import InitialState
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 FUZZY = "write x 1 } / write x 2 } / read x; read x } -> 1 | 2"
 UNREAD = "read y; append x 1 } -> nil / read x; append x 2; append y 3 } -> nil"

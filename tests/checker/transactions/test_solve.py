@@ -15,16 +15,16 @@ from benchmarks.transactions import skewed
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, never
 from hearsay.checker.transactions.check import check, columns_of
-from hearsay.checker.transactions.inference.base import with_client_orders
+from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME
 from hearsay.checker.transactions.polygraph import solve
-from hearsay.checker.transactions.polygraph.knowledge import bytes_to_deduce, deduce
+from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.problem import Polygraph, accesses_of, polygraph_of
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.verdict import Valid
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from tests.checker.transactions.executors import ReadCommitted, Shape, SnapshotIsolated, Stale, run
 from tests.checker.transactions.oracle import is_serializable, is_snapshot_isolated
 

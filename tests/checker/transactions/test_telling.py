@@ -10,7 +10,7 @@ from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.polygraph.missing import fewest
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 OWN_WRITE_MISSED = """
     0: txn { write x 1; write y 1 }     [0, 1]

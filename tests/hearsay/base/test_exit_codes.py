@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from hearsay.base.errors import ExitCode, worst
+from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.runs.verdict_file import of_verdict

@@ -15,10 +15,11 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput
 from hearsay.campaign import work
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
+from hearsay.campaign.coverage import coverage_of
 from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
 from hearsay.campaign.records import TOLERATED, Findings, Ran, Record, Shrunk
 from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
-from hearsay.campaign.summary import Summary, coverage_of, summarize
+from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.cluster.tuning import LIVE_VALUES

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
+from hearsay.campaign.coverage import coverage_of
 from hearsay.campaign.jobs import Item, Run
 from hearsay.campaign.records import Record
 from hearsay.campaign.spec import spec_for
-from hearsay.campaign.summary import coverage_of
 from hearsay.campaign.task import Task
 from hearsay.campaign.work import failure_record
 from tests.hearsay.campaign.findings import ran

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.groups import group_findings, write_tests
-from hearsay.campaign.records import Subject
+from hearsay.campaign.code_under_test import Subject
+from hearsay.campaign.groups import group_findings
+from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import tasks_of
 from hearsay.nemesis.schedule import encode
 from hearsay.planning.resolve import resolve

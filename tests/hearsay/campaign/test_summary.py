@@ -13,17 +13,19 @@ from markdown_it import MarkdownIt
 from msgspec.structs import replace
 from rich.console import Console
 
-from hearsay.campaign.for_ci import junit, markdown
+from hearsay.campaign.code_under_test import Subject
+from hearsay.campaign.for_ci import markdown
 from hearsay.campaign.groups import group_findings
+from hearsay.campaign.junit import junit
 from hearsay.campaign.known import KnownFailure
-from hearsay.campaign.records import CampaignRecord, Canary, Record, Subject
+from hearsay.campaign.records import CampaignRecord, Canary, Record
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary import Ending, Summary, is_finished, read_summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.wording import sentence, warnings
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.checker.outages import Impact
-from hearsay.cli.running.campaign import say_summary
+from hearsay.cli.running.campaign_output import say_summary
 from hearsay.web.campaign_page import page
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 

@@ -7,7 +7,8 @@ import shlex
 import pytest
 from typer.main import get_command
 
-from hearsay.cli.main import app, translate
+from hearsay.cli.maelstrom_flags import translate
+from hearsay.cli.main import app
 from hearsay.runs.options import OPTIONS
 from hearsay.runs.parsing import read_options
 

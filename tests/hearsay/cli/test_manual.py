@@ -8,7 +8,8 @@ from collections.abc import Iterator
 import pytest
 from rich.console import Console
 
-from hearsay.cli.manual import Page, find_page, pages
+from hearsay.cli.manual import find_page, pages
+from hearsay.cli.markdown import Page
 from tests.commands import hearsay_here
 from tests.tidy.source_tree import ROOT, python_files, relative
 

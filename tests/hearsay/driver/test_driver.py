@@ -37,7 +37,6 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
-    Draws,
     EachWorker,
     Generator,
     Limit,
@@ -47,6 +46,7 @@ from hearsay.workloads.generators.base import (
     Step,
     once,
 )
+from hearsay.workloads.generators.rng import Draws
 from tests.hearsay.virtual_run import (
     Client,
     Run,

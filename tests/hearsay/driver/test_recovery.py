@@ -11,15 +11,17 @@ import pytest
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.liveness import check_liveness
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, signatures
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import AwaitSettled, HealCluster
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.op import ProcessId
 from hearsay.histories.services import CONNECT_HUNG
-from hearsay.workloads.generators.base import Calls, Draws, Stagger
+from hearsay.workloads.generators.base import Calls, Stagger
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import Draws
 from tests.hearsay.virtual_run import Run, some_options, virtual_run
 
 MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))

@@ -16,7 +16,7 @@ import pytest
 from msgspec import Struct
 from pyarrow import parquet
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import FOREVER

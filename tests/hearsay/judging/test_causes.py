@@ -16,7 +16,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, with_loss
 from hearsay.histories.cluster.messages import RecordedMessage
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.diagnosis import (
     add_diagnoses,
     diagnose_by_faults,

@@ -17,12 +17,12 @@ from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.lab.cluster.client_log import Attempt
+from hearsay.lab.diagnosis.blame import COMPARE
 from hearsay.lab.diagnosis.stalls import MATCH
-from hearsay.lab.diagnosis.surroundings import COMPARE
 from hearsay.lab.diagnosis.wrong_answers import UNKNOWN_OUTCOME, TraceDiagnoser
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate

@@ -14,7 +14,7 @@ from hearsay.histories.call import Ok
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.histories.pairing import pair
 from hearsay.judging.asked import checkers_of

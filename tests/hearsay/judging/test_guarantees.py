@@ -11,7 +11,7 @@ import pytest
 import hearsay
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Observations, Valid
-from hearsay.judging.judge import GUARANTEES, with_guarantee
+from hearsay.judging.guarantees import GUARANTEES, with_guarantee
 from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.commands import hearsay_here

@@ -11,17 +11,18 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.check import LinearizabilityChecker, witness
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.unknown_beginning import FromAnyBeginning
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.beginning import objects_of, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.judging.judge import judge

@@ -31,7 +31,7 @@ from hearsay import (
     Write,
     check,
 )
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 
 STALE = "0: write x 1 [0, 1]\n0: write x 2 [2, 3]\n1: read x -> 1 [4, 5]"

@@ -28,7 +28,8 @@ from hearsay.library.judged_run import JudgedRun, judge_run
 from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.faults.disk import FlipBit, LosePower
+from hearsay.nemesis.faults.damage import FlipBit
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
 from hearsay.planning.driver_setup import opening_of

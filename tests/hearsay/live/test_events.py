@@ -11,7 +11,7 @@ import pytest
 import hearsay
 from hearsay import Node
 from hearsay.base.errors import BadInput
-from hearsay.live.events import FileChanges
+from hearsay.live.inotify import FileChanges
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 SERVER = """

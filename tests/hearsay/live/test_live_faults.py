@@ -23,16 +23,14 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import Moment, SlowToSync
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
-    FlipBit,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,
     TearLog,
-    ZeroBlock,
 )
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate

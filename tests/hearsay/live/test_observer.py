@@ -10,10 +10,10 @@ import pytest
 
 from hearsay import Node, Replicated
 from hearsay.base.names import Nanos, NodeId
-from hearsay.histories.cluster.event import Down, Leading, LogSize, Up
+from hearsay.histories.cluster.observation import Down, Leading, LogSize, Up
 from hearsay.histories.journal import read_observations
 from hearsay.histories.op import FOREVER
-from hearsay.live.run import Observer
+from hearsay.live.observer import Observer
 from hearsay.live.system import LiveSystem
 from hearsay.report.log import read_run_log
 from hearsay.runs.store import RunStore

@@ -15,8 +15,8 @@ import pytest
 
 import hearsay
 from hearsay import Call, Controlled, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
+from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.mistakes import UserCodeFailed
-from hearsay.base.tasks import LoopErrors
 from hearsay.campaign import jobs, work
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import Ran

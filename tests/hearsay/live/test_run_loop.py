@@ -16,9 +16,9 @@ from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, Note
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
-from hearsay.judging.analysis import despite_stalls
+from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
+from hearsay.judging.harness_stalls import despite_stalls
 from hearsay.judging.judge import judge_all
 from hearsay.live.run_loop import BEAT_NS, RunLoop, stalled_ns
 from hearsay.workloads.generators.base import Repeat, once

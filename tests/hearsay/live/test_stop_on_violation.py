@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, Model
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.model import Model
 from hearsay.checker.models import shortcuts
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
@@ -18,7 +19,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.live.run import StopOnViolation, monitor_for
+from hearsay.live.online_check import StopOnViolation, monitor_for
 from hearsay.workloads.catalogue import all_checkers, workload
 
 

@@ -26,7 +26,7 @@ from hearsay.histories.journal import read_journal
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.search import start_of
+from hearsay.shrinking.target_failure import start_of
 from hearsay.strategies import schedules
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay

@@ -11,8 +11,9 @@ import hearsay
 from hearsay.checker.transactions.check import check
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
-from hearsay.report.cycles import Box, boxes_of, draw_cycle, names_in_cycle
+from hearsay.histories.notation_parser import parse_history
+from hearsay.report.cycle_boxes import Box, boxes_of
+from hearsay.report.cycles import draw_cycle, names_in_cycle
 from tests.checker.transactions.test_blind_writes import FRACTURED
 from tests.checker.transactions.test_check import LISTS, LONG_FORK
 

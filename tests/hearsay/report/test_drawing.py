@@ -7,7 +7,7 @@ import pytest
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.report.page import OPS_MAX, Bar, draw, offending_index
+from hearsay.report.op_diagram import OPS_MAX, Bar, draw, offending_index
 from tests.hearsay.report.synthetic import Shape, synthetic_history
 from tests.ops import op_of
 

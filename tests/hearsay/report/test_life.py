@@ -6,22 +6,14 @@ from collections.abc import Sequence
 
 from hearsay.base.names import Nanos
 from hearsay.checker.raft.life import ClusterLife, Point, cluster_life
-from hearsay.histories.cluster.event import (
-    Down,
-    Event,
-    FaultBegan,
-    FaultEnded,
-    Leading,
-    NodeDied,
-    Observation,
-    Up,
-)
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
+from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
 from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import pair
+from hearsay.report.cluster_timeline import NO_ROLE, life_of
 from hearsay.report.payload import TextTable, cluster_payload
-from hearsay.report.writing import NO_ROLE, life_of
 
 
 def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True) -> list[Event]:

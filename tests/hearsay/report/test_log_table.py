@@ -5,8 +5,9 @@ from __future__ import annotations
 from hearsay.checker.two_logs import LogExcerpt, ShownEntry, TwoLogs
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
+from hearsay.report.log_diff import log_lines, log_rows
 from hearsay.report.page import render
-from hearsay.report.text import explanation_lines, failure_lines, log_lines, log_rows
+from hearsay.report.text import explanation_lines, failure_lines
 from tests.checker.raft.scripts import cluster, found, healthy, judge
 from tests.hearsay.report.synthetic import report_of
 

@@ -13,7 +13,7 @@ from hearsay.checker.transactions.check import check as check_transactions
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.abridging import abridge, describe_difference
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.report.page import render
 from hearsay.report.text import explanation_lines
 from tests.hearsay.report.synthetic import report_of

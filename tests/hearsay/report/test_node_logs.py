@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.histories.cluster.event import LogSize
+from hearsay.histories.cluster.observation import LogSize
 from hearsay.histories.op import FOREVER
-from hearsay.report.log import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
+from hearsay.report.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
 
 
 def logs_of(tmp_path: Path, content: bytes, sizes: dict[int, int]) -> NodeLogs:

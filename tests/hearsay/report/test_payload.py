@@ -16,7 +16,7 @@ from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import pair
 from hearsay.report import payload
@@ -30,11 +30,11 @@ from hearsay.report.payload import (
     evidence_of,
     faults_payload,
     ops_payload,
-    pack,
     run_span,
     sample_of,
     to_script_json,
 )
+from hearsay.report.varint import pack
 from tests.fake_system import cuts_in
 from tests.hearsay.report.hostile import NASTY
 from tests.hearsay.report.synthetic import (

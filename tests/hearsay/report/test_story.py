@@ -11,11 +11,11 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.cluster.event import Down, LogSize, ProxyPort, Up
 from hearsay.histories.cluster.messages import MessageWriter
+from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, TermAdopted
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.report.data import Story
 from hearsay.report.story import abridged, story_of
 from hearsay.runs.options import RunOptions

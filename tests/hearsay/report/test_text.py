@@ -12,7 +12,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import Note, Opened
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.report.text import explanation_lines, failure_lines, fault_lines, verdict_lines
 from tests.checker.verdicts import valid
 

@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from hearsay.report.wording import wrap
+from hearsay.report.wrapping import wrap
 
 WORDS = "a read returns the value of the latest write that ended before it began"
 COMMAND = "hearsay run --system 'my own system.py' --faults kill,pause --quiet --store ../runs"

@@ -9,8 +9,9 @@ import pytest
 
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Verdict
-from hearsay.runs.index import ABANDONED_S, MIB, RunFilter, prune
+from hearsay.runs.index import RunFilter
 from hearsay.runs.options import RunOptions
+from hearsay.runs.prune import ABANDONED_S, MIB, prune
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
 from tests.hearsay.runs.searching import search_runs

@@ -33,8 +33,8 @@ from hearsay.runs.parsing import read_options
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
+from hearsay.workloads.errors import BadSetting
 from hearsay.workloads.generators.base import Context
-from hearsay.workloads.options import BadSetting
 from tests.commands import hearsay_here
 
 SOURCE = """

@@ -13,7 +13,8 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import LoseDisk, LosePower
+from hearsay.nemesis.faults.damage import LoseDisk
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.faults.network import Halves, Isolate, LossyLinks, OneWay
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.links.conditions import Slow
@@ -21,7 +22,8 @@ from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import Timed
 from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, There
 from hearsay.nemesis.trigger import Restarts
-from hearsay.shrinking.candidate import Candidate, Move, certain, moves, simpler_faults
+from hearsay.shrinking.candidate import Candidate, Move, moves
+from hearsay.shrinking.simplification import certain, simpler_faults
 from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 

@@ -10,7 +10,8 @@ from dataclasses import replace
 import pytest
 
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import LoseDisk, LosePower
+from hearsay.nemesis.faults.damage import LoseDisk
+from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.target import AnyNode, Follower, Leader

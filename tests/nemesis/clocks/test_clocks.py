@@ -16,10 +16,11 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
-from hearsay.nemesis.clocks import clocks, leased_time
+from hearsay.nemesis.clocks import deadlines, leased_time
 from hearsay.nemesis.clocks.clocks import NodeClock
 from hearsay.nemesis.clocks.leased_time import vdso_obstacle
-from hearsay.nemesis.conditions import Bumped, Drifting, Evidence, Skewed, Strobing
+from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import TIMEOUT_S, eventually
 
@@ -162,7 +163,7 @@ async def test_a_slow_clock_is_a_side_effect_only_while_it_is_slow(
 async def test_a_held_thread_is_woken_without_being_checked_by_itself(
     clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(clocks, "CHECK_INTERVAL_NS", HOUR)
+    monkeypatch.setattr(deadlines, "CHECK_INTERVAL_NS", HOUR)
     await clock.impose(Skewed(HOUR))
     async with running(clock, [static]) as program:
         await program.shown("post")
@@ -179,8 +180,8 @@ async def test_a_jump_ends_a_wait_that_began_before_it(clock: NodeClock, static:
 async def test_many_threads_are_held_only_on_a_wrong_clock(
     clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(clocks, "MANY_THREADS", 1)
-    monkeypatch.setattr(clocks, "_Wait", waits := Mock(wraps=clocks._Wait))
+    monkeypatch.setattr(deadlines, "MANY_THREADS", 1)
+    monkeypatch.setattr(deadlines, "_Wait", waits := Mock(wraps=deadlines._Wait))
     async with running(clock, [static]) as program:
         await program.shown("signal")
         assert not waits.called

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.nemesis.clocks.leased_time import Deviation
+from hearsay.nemesis.clocks.deviation import Deviation
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.nemesis.clocks import leased_time
-from hearsay.nemesis.clocks.leased_time import CLOCKS, STUB, UnknownLayout, plan_patch
+from hearsay.nemesis.clocks.vdso import CLOCKS, STUB, UnknownLayout, plan_patch
 from hearsay.nemesis.supervisor.executable import sections
 
 ORIGINS = [0] * len(CLOCKS)

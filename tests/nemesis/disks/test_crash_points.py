@@ -12,9 +12,10 @@ import pytest
 
 from hearsay.base.globs import matches
 from hearsay.base.wall_clock import pause
-from hearsay.nemesis.conditions import CALLS, Evidence, Moment
+from hearsay.nemesis.conditions import CALLS, Moment
 from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.disks.crash_points import CrashPoints
+from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.processes import tree
 from tests.supervised import Supervised, supervised
 

@@ -23,16 +23,8 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import ReadOnly
 from hearsay.nemesis.disks import crash_points, disks
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import (
-    FillDisk,
-    FlipBit,
-    LoseDisk,
-    ReadOnlyDisk,
-    RestoreFile,
-    TearLog,
-    TruncateFile,
-    ZeroBlock,
-)
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
+from hearsay.nemesis.faults.disk import FillDisk, ReadOnlyDisk, TearLog
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named

@@ -9,15 +9,9 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import Nanos
-from hearsay.nemesis.conditions import (
-    DiskCondition,
-    Evidence,
-    FailingSync,
-    Full,
-    ReadOnly,
-    SlowToSync,
-)
+from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import Hold
 from tests.supervised import supervised

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from hearsay import Add, Logs, Node, Ok, Read
+from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.names import NodeId
-from hearsay.base.tasks import LoopErrors
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem

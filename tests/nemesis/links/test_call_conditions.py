@@ -4,14 +4,8 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from hearsay.nemesis.links.conditions import (
-    CallCondition,
-    Lossy,
-    RpcFault,
-    RpcFaultKind,
-    fate_of_reply,
-    fate_of_request,
-)
+from hearsay.nemesis.links.conditions import CallCondition, Lossy, RpcFault, RpcFaultKind
+from hearsay.nemesis.links.sampling import fate_of_reply, fate_of_request
 
 LOSES, DELAYS = Lossy(loss=1), Lossy(straggling=1)
 CONDITIONS: list[CallCondition] = [LOSES, DELAYS, *map(RpcFault, RpcFaultKind)]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.commands import hearsay
 from tests.system_under_test import over_udp
 

@@ -14,9 +14,10 @@ from queue import Queue
 
 import pytest
 
-from hearsay.nemesis.supervisor import supervisor
+from hearsay.nemesis.supervisor import probe
+from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Trap, traps_of
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S, eventually
 from tests.supervised import supervised
@@ -206,4 +207,4 @@ def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_
         ask = "from hearsay.nemesis.supervisor import supervisor; why = supervisor.obstacle()"
         assert program.do(f"import site; site.main(); {ask}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
-    assert supervisor.obstacle() is None
+    assert probe.obstacle() is None

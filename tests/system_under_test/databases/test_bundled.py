@@ -12,7 +12,7 @@ from hearsay import Node
 from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import BUNDLED, Raised, in_time
 from hearsay.planning.system_file import load_system
-from hearsay.system_under_test import node as programs
+from hearsay.system_under_test import programs
 from hearsay.system_under_test.definition import with_settings
 
 DRIVERS = {

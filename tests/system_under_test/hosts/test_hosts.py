@@ -17,7 +17,8 @@ import pytest
 
 import hearsay
 from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem

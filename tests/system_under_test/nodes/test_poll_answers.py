@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from hearsay import LogEntry, Status
-from hearsay.system_under_test.nodes.polling import WrongAnswer, log_of, status_of
+from hearsay.system_under_test.nodes.poll_answers import WrongAnswer, log_of, status_of
 
 State = Enum("State", "FOLLOWER LEADER")
 ANY: Any = Status

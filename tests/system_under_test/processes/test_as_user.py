@@ -6,7 +6,7 @@ import pwd
 
 import pytest
 
-from hearsay.system_under_test.processes.linux import as_user
+from hearsay.system_under_test.processes.users import as_user
 
 
 def test_another_user_gets_none_of_our_directories(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hearsay.system_under_test.user_code.guarded import FIRST_CALLS, FirstCalls
+from hearsay.system_under_test.user_code.broken_client import FIRST_CALLS, FirstCalls
 
 
 def test_a_client_is_wrong_if_all_its_first_calls_end_by_a_mistake() -> None:

@@ -34,8 +34,9 @@ from hearsay.system_under_test.system import Client, System
 from hearsay.system_under_test.user_code import client as guarded_client
 from hearsay.system_under_test.user_code import guarded as guarded_system
 from hearsay.system_under_test.user_code import threads
+from hearsay.system_under_test.user_code.broken_client import FIRST_CALLS
 from hearsay.system_under_test.user_code.client import Connections, GuardedClient, RoutedClient
-from hearsay.system_under_test.user_code.guarded import FIRST_CALLS, GuardedSystem
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import shapes_of
 from tests.processes import python

@@ -21,7 +21,6 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
-    Draws,
     EachWorker,
     Exhausted,
     Generator,
@@ -33,7 +32,6 @@ from hearsay.workloads.generators.base import (
     Repeat,
     Stagger,
     TimeLimit,
-    draw,
     once,
 )
 from hearsay.workloads.generators.combinators import (
@@ -42,6 +40,7 @@ from hearsay.workloads.generators.combinators import (
     Sleep,
     UntilOk,
 )
+from hearsay.workloads.generators.rng import Draws, draw
 from tests.hearsay.virtual_run import answer
 from tests.workloads.generators.simulation import Answer, SimulatedCall, simulate
 

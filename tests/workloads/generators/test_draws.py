@@ -9,7 +9,8 @@ import pytest
 from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import Call, Failed, Outcome
 from hearsay.workloads.catalogue import WORKLOADS
-from hearsay.workloads.generators.base import Generator, redrawn
+from hearsay.workloads.generators.base import Generator
+from hearsay.workloads.generators.rng import redrawn
 from tests.workloads.generators.simulation import simulate
 
 

@@ -7,7 +7,7 @@ from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, Opened
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Invoke, Pending
-from hearsay.workloads.generators.combinators import Scripted, ScriptedCall, script_of
+from hearsay.workloads.generators.scripted import Scripted, ScriptedCall, script_of
 
 
 def at(time: int, worker: int, key: str) -> ScriptedCall:

@@ -53,6 +53,10 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.kernels.jit import bare_inner_jit, bare_jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable
+from hearsay.checker.linearizability.search.compiled.counterexample import (
+    CompiledCounterexample,
+    ended_before,
+)
 from hearsay.checker.linearizability.search.compiled.layout import Operations, lay_out_guess
 from hearsay.checker.linearizability.search.compiled.problem import (
     DEADLINE,
@@ -74,9 +78,7 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
     STEP_COSTS,
     STEPS_AT_FIRST,
-    CompiledCounterexample,
     Step,
-    ended_before,
     with_known,
     with_steps,
 )

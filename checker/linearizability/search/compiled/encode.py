@@ -8,9 +8,9 @@ from typing import Any, Final, Generic
 
 import numpy as np
 
-from hearsay.checker.base import Inconsistent, Model, State, SumModel, has_sums, has_values
 from hearsay.checker.kernels.jit import jit
-from hearsay.checker.linearizability.search.compiled.layout import KnownSteps, Operations
+from hearsay.checker.linearizability.search.compiled.layout import Operations
+from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     ASK,
@@ -19,22 +19,15 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     TABLE,
 )
 from hearsay.checker.linearizability.search.compiled.rows import mix
+from hearsay.checker.model import Inconsistent, Model, State, SumModel, has_sums, has_values
 from hearsay.checker.models.locks import Mutex
-from hearsay.checker.models.sequences import Text, text_of
 from hearsay.checker.models.sets import SetModel
 from hearsay.histories.call import (
-    UNTOLD,
-    Add,
-    Append,
     Call,
-    Contains,
     Micro,
     Ok,
-    Read,
-    Remove,
     Txn,
     Value,
-    Write,
     fields_of,
 )
 from hearsay.histories.columns import (
@@ -292,115 +285,3 @@ def _asks(call: Call | Micro) -> Hashable:
 
 def _identity(values: tuple[Value, ...]) -> Hashable:
     return tuple(identity(value) for value in values)
-
-
-# --------------------------------------------------------------------------------------
-# Precompute what operations on texts and sets do, so that the model need not be asked.
-#
-# Texts: The state is a string that ops write, append to and read. A string matters only if some
-# read returned it, or if appends can extend it to one that a read returned. If the state is any
-# other string, no read in the history fits until the next write. So all those strings share one
-# state, called *lost*.
-#
-# Sets: If no op reads the whole set, each element is an object of its own, either present or
-# absent.
-
-_ABSENT: Final = 0
-_PRESENT: Final = 1
-_NEITHER: Final = 2
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Precomputed:
-    """The state transitions of a string or a set, for each kind of op (same call and answer).
-
-    Attributes:
-        initial: The number of the initial state.
-        states: The states by number. A string is listed only if appends can turn it into some
-            read's answer. All other strings share one number, past the end of this list.
-        pairs: One ``(need, put)`` per kind: the state it requires and the state it produces, as in
-            ``rows.step``.
-        steps: The transition table for appends, whose result depends on the state before.
-    """
-
-    initial: int
-    states: Sequence[Any]
-    pairs: list[tuple[int, int]]
-    steps: KnownSteps
-
-
-def precompute(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
-    """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
-
-    ``examples`` has one op for each distinct pair of call and answer. ``apart`` says that the model
-    is a set whose elements are judged as objects of their own.
-    """
-    if type(model) is Text:
-        return _of_texts(examples, model)
-    return _of_elements(examples) if apart else None
-
-
-def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
-    pieces: dict[str, list[int]] = {}
-    for kind, op in enumerate(examples):
-        if isinstance(op.call, Append) and op.call.element:
-            pieces.setdefault(str(op.call.element), []).append(kind)
-    sizes = sorted({len(piece) for piece in pieces})
-    texts = list(dict.fromkeys(text for text in map(_read, examples) if text is not None))
-    numbers = {text: number for number, text in enumerate(texts)}
-    steps: list[tuple[int, int]] = []
-    for after, text in enumerate(texts):  # The list grows during the loop.
-        for size in sizes:
-            if size <= len(text):
-                for kind in pieces.get(text[-size:], ()):
-                    before = numbers.setdefault(text[:-size], len(texts))
-                    if before == len(texts):
-                        texts.append(text[:-size])
-                    steps.append((before * len(examples) + kind, after))
-    lost = len(texts)
-    pairs = []
-    for op in examples:
-        match op.call:
-            case Write(value=written):
-                pairs.append((ANY, numbers.get(str(written), lost)))
-            case Append(element=piece) if piece:
-                pairs.append((ANY, ASK))
-            case Read() if isinstance(op.outcome, Ok):
-                # An answer that is not a text matches no state.
-                answer = _read(op)
-                pairs.append((lost + 1 if answer is None else numbers[answer], ANY))
-            case _:
-                pairs.append((ANY, ANY))
-    keys, values = np.array(steps, dtype=np.int64).reshape(-1, 2).T.copy()
-    initial = numbers.get(model.initial, lost)
-    known = KnownSteps(keys, values, lost)
-    return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known)
-
-
-def _read(op: Op) -> str | None:
-    """Return the text that a read answered, or None if there is none."""
-    if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
-        return None
-    return text_of(op.outcome)
-
-
-def _found(answer: Value) -> int:
-    """Map a set's answer True to ``_PRESENT``, False to ``_ABSENT``, others to ``_NEITHER``."""
-    if answer == UNTOLD:
-        return ANY
-    return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
-
-
-def _of_elements(examples: Sequence[Op]) -> Precomputed:
-    pairs = []
-    for op in examples:
-        assert isinstance(op.call, Add | Remove | Contains), "expected add, remove or contains"
-        answer = answer_of(op)
-        if isinstance(op.call, Add):
-            pairs.append((ANY, _PRESENT))
-        else:
-            found = ANY if answer is None else _found(answer.values[0])
-            pairs.append((found, ANY if isinstance(op.call, Contains) else _ABSENT))
-    none = np.zeros(0, dtype=np.int64)
-    known = KnownSteps(none, none, _NEITHER)
-    return Precomputed(initial=_ABSENT, states=(), pairs=pairs, steps=known)

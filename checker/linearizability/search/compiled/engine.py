@@ -17,6 +17,10 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.search.compiled import kernel
+from hearsay.checker.linearizability.search.compiled.counterexample import (
+    CompiledCounterexample,
+    ended_before,
+)
 from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.layout import (
     KnownSteps,
@@ -54,9 +58,7 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     MISSES_MAX,
     STEP_COSTS,
     STEPS_AT_FIRST,
-    CompiledCounterexample,
     Step,
-    ended_before,
     with_known,
     with_steps,
 )

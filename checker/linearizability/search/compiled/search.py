@@ -8,16 +8,18 @@ from typing import Final, Generic, assert_never
 
 import numpy as np
 
-from hearsay.checker.base import Budget, Inconsistent, Model, State
+from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS, CompiledCounterexample
+from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS
 from hearsay.checker.linearizability.search.search import (
     DeadEnd,
     SearchCounterexample,
 )
+from hearsay.checker.model import Inconsistent, Model, State
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.columns import Columns, Int64s
 from hearsay.histories.op import FOREVER, Op, replace_fields

@@ -6,8 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import signal
-from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -15,16 +14,16 @@ import msgspec
 from rich.live import Live
 from rich.table import Table
 
-from hearsay.base.errors import BadInput, EnvironmentFailure, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.cli.streams import is_unread
 from hearsay.cli.terminal import Terminal
+from hearsay.lab.cli.cluster.discovery import known_cluster
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
-    FILE_NAME,
     Configuration,
-    load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     CodecError,
@@ -33,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     NotConnected,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.processes.errors import LiveError
 
 ASK_TIMEOUT_S: Final = 1.0
 WATCH_INTERVAL_S: Final = 0.5
@@ -190,33 +188,3 @@ def _named(value: object) -> object:
             return [_named(part) for part in value]
         case _:
             return value
-
-
-# --------------------------------------------------------------------------------------
-# Find the cluster that the commands of ``hearsay cluster`` act on.
-
-
-def known_cluster(configuration: Path | None, data: Path) -> Configuration:
-    """Read the file ``configuration``, or else the one in ``data`` or the current directory.
-
-    Raises:
-        BadInput: There is no such file.
-        ConfigurationError: The file cannot be read or is wrong.
-    """
-    file = configuration or next(filter(Path.exists, (data / FILE_NAME, Path(FILE_NAME))), None)
-    if file is None:
-        raise BadInput(
-            f"there is no {FILE_NAME} here and no cluster in {data}; start one: hearsay cluster up"
-        )
-    return load_configuration(file)
-
-
-@contextmanager
-def as_command_errors() -> Iterator[None]:
-    """Convert ``ConfigurationError`` to ``BadInput``, ``LiveError`` to ``EnvironmentFailure``."""
-    try:
-        yield
-    except ConfigurationError as error:
-        raise BadInput(str(error)) from error
-    except LiveError as error:
-        raise EnvironmentFailure(str(error)) from error

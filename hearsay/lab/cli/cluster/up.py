@@ -9,12 +9,14 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
-from hearsay.base.errors import BadInput, BadOption, ExitCode
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import replace_file, writing
 from hearsay.base.names import NodeId
 from hearsay.base.operating_system import require_linux
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.status import as_command_errors, has_held_an_election, known_cluster
+from hearsay.lab.cli.cluster.discovery import as_command_errors, known_cluster
+from hearsay.lab.cli.cluster.status import has_held_an_election
 from hearsay.runs.limits import not_a_bug
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import Heartbeats
-from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import RoundTrips, Suspicion
+from hearsay.system_under_test.gossip_raft.core.gossip.peer_versions import SharedMap
+from hearsay.system_under_test.gossip_raft.core.gossip.rtt import RoundTrips
+from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import Suspicion
 from hearsay.system_under_test.gossip_raft.core.messages import (
     BETWEEN_NODES,
     HEARTBEAT,
@@ -377,92 +378,3 @@ class Gossip:
         state, members = self._state, self._state.membership.members
         self._members = members if state.id in members else (*members, state.id)
         self._others = tuple(member for member in members if member != state.id)
-
-
-# --------------------------------------------------------------------------------------
-# Track which gossip records each peer has, to send it only those it lacks (PROTOCOL D9).
-
-Version: TypeAlias = GossipRecord | Digest
-"""A gossip record or its digest. Either one identifies a version of the record."""
-NOTHING: Final[Mapping[NodeId, Digest]] = {}
-
-
-class SharedMap:
-    """Tracks which gossip records each peer has, so that we need not send them again.
-
-    1. A peer is known to have a record once it has sent us that record or its digest, or has
-       answered a request of ours that carried the record. Merely sending a record proves nothing.
-    2. Being wrong about a peer costs only bytes or time: its next digests tell us what it really
-       has.
-    """
-
-    def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
-        """Keep a live view of ``records``: the latest gossip that this node has about each node."""
-        self._records = records
-        self._has: dict[NodeId, dict[NodeId, Version]] = {}
-        """The version of each node's gossip record that a peer is known to have, by peer."""
-        self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
-        self._digests: dict[NodeId, dict[NodeId, Digest]] = {}
-        """The digests that each peer sent in a heartbeat that we have not yet answered."""
-
-    def forget(self, peer: NodeId) -> None:
-        """Forget which gossip records ``peer`` has: it restarted, or is no longer a member."""
-        self._has.pop(peer, None)
-        self._sent.pop(peer, None)
-        self._digests.pop(peer, None)
-
-    def hear(self, message: Message) -> None:
-        """Learn from ``message`` which gossip records its sender has.
-
-        Do not call this for a message that was sent before the sender's latest restart.
-        """
-        peer = NodeId(message.source)
-        if type(message.body) is Heartbeat:  # A heartbeat lists the peer's whole map.
-            digests = self._digests[peer] = {known.node: known for known in message.digest}
-            self._has[peer] = dict(digests)
-        elif peer not in self._sent and len(message.gossip) <= 1:
-            return  # The message has only the peer's own record, which we never send back.
-        has = self._has.setdefault(peer, {})
-        sent = self._sent.get(peer)
-        if sent is not None and sent[0] == message.request and type(message.body) in PEER_REPLIES:
-            del self._sent[peer]
-            for record in sent[1]:
-                has[record.node] = record
-        for record in message.gossip:
-            has[record.node] = record
-
-    def news_for(
-        self, peer: NodeId, own: GossipRecord, members: Iterable[NodeId]
-    ) -> tuple[GossipRecord, ...]:
-        """Return our own gossip record, plus each member's record that ``peer`` may lack."""
-        has = self._has.get(peer, NOTHING)
-        records = self._records
-        news = [own]
-        for node in members:
-            record = records.get(node)
-            known = has.get(node)
-            if record is None or record is known or node == peer:
-                continue
-            version = (record.incarnation, record.counter)
-            if known is None or (known.incarnation, known.counter) < version:
-                news.append(record)
-        return tuple(news)
-
-    def sent(self, peer: NodeId, request: RequestId, records: tuple[GossipRecord, ...]) -> None:
-        """Remember that ``request`` carries ``records``: a reply proves that ``peer`` has them."""
-        self._sent[peer] = request, records
-
-    def answer_to(self, peer: NodeId, digest: tuple[Digest, ...]) -> tuple[Digest, ...]:
-        """Choose the digests (summaries of gossip records) for our reply to a peer's heartbeat.
-
-        ``digest`` is a tuple that summarizes our record of each node. We skip a node if the
-        heartbeat showed that the peer is up to date about it. We never skip the peer itself.
-        """
-        digests = self._digests.pop(peer, NOTHING)
-        news = []
-        for known in digest:
-            there = digests.get(known.node)
-            # The node is the same, so this compares incarnation, counter and beat.
-            if there is None or known.node == peer or (there is not known and known > there):
-                news.append(known)
-        return tuple(news)

@@ -30,16 +30,19 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.ports import Clock
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
-from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import (
     encode_snapshot,
     is_snapshot,
-    log_anew,
     name_of,
+    read_snapshot,
+    snapshot_path,
+)
+from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
+    log_anew,
     owner_record,
     persist_record,
-    read_snapshot,
     recover,
-    snapshot_path,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     CorruptLog,
@@ -476,49 +479,3 @@ class FileStorage:
 
 def _translated(error: OSError) -> OSError | NoSpace:
     return NoSpace(error.strerror) if error.errno in _IS_FULL else error
-
-
-# --------------------------------------------------------------------------------------
-# The file operations that storage uses, in one class, so that tests can make any of them fail.
-
-
-class Files:
-    """File operations. Each method makes one system call, and raises ``OSError`` if it fails."""
-
-    def open(self, path: Path, flags: int) -> int:
-        return os.open(path, flags | os.O_CLOEXEC, 0o644)
-
-    def write(self, file: int, data: memoryview) -> int:
-        """Write ``data`` or a part of it; return how many bytes were written."""
-        return os.write(file, data)
-
-    def sync(self, file: int) -> None:
-        """Make the file's contents and size survive a power loss."""
-        os.fdatasync(file)
-
-    def truncate(self, file: int, size: int) -> None:
-        os.ftruncate(file, size)
-
-    def reserve(self, file: int, size: int) -> None:
-        """Reserve space on disk for the first ``size`` bytes."""
-        os.posix_fallocate(file, 0, size)
-
-    def close(self, file: int) -> None:
-        os.close(file)
-
-    def rename(self, source: Path, target: Path) -> None:
-        source.replace(target)
-
-    def remove(self, path: Path) -> None:
-        path.unlink(missing_ok=True)
-
-    def link(self, source: Path, target: Path) -> None:
-        os.link(source, target)
-
-    def sync_directory(self, path: Path) -> None:
-        """Make the entries of the directory ``path`` survive a power loss."""
-        descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)

@@ -14,10 +14,8 @@ from pathlib import Path
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import DurableState, InvariantViolation
 from hearsay.system_under_test.gossip_raft.ports import Storage
-from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
-    read_snapshot,
-    recover,
-)
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import read_snapshot
+from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import recover
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, StorageError
 
 

@@ -15,13 +15,8 @@ from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    AddServer,
-    Administration,
     GossipRecord,
-    RemoveServer,
     SnapshotChunk,
-    Status,
-    TransferLeadership,
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
@@ -406,69 +401,3 @@ def _decode_put(put: wire.Put) -> Put:
 def _decode_append(append: wire.Append) -> Append:
     require(append, "element")
     return Append(append.key, decode_scalar(append.element))
-
-
-# --------------------------------------------------------------------------------------
-# Convert administrators' requests and the status of nodes to wire messages and back.
-
-
-def encode_administration(body: Administration) -> wire.AdministerRequest:
-    match body:
-        case AddServer(node=node, address=address):
-            added = wire.AddServer(node=node, address=address)
-            return wire.AdministerRequest(add=added)
-        case RemoveServer(node=node):
-            return wire.AdministerRequest(remove=wire.RemoveServer(node=node))
-        case TransferLeadership(target=target):
-            transfer = wire.TransferLeadership(target=target)
-            return wire.AdministerRequest(transfer=transfer)
-        case _:
-            assert_never(body)
-
-
-def encode_status(body: Status) -> wire.Status:
-    return wire.Status(
-        role=body.role,
-        term=body.term,
-        leader=body.leader,
-        last=encode_position(body.last),
-        commit=encode_position(body.commit),
-        applied=body.applied,
-        source=body.source,
-        records=encode_gossip(body.records),
-        suspected=body.suspected,
-        reachable=body.reachable,
-        membership=encode_membership(body.membership),
-    )
-
-
-def decode_administration(message: wire.AdministerRequest) -> Administration:
-    match message.WhichOneof("request"):
-        case "add":
-            return AddServer(NodeId(message.add.node), message.add.address)
-        case "remove":
-            return RemoveServer(NodeId(message.remove.node))
-        case "transfer":
-            transfer = message.transfer
-            return TransferLeadership(
-                NodeId(transfer.target) if transfer.HasField("target") else None
-            )
-        case None:
-            raise unset(message)
-
-
-def decode_status(status: wire.Status) -> Status:
-    require(status, "last", "commit", "records", "membership")
-    return Status(
-        role=status.role,
-        term=Term(status.term),
-        leader=NodeId(status.leader) if status.HasField("leader") else None,
-        last=decode_position(status.last),
-        commit=decode_position(status.commit),
-        applied=LogIndex(status.applied),
-        source=NodeId(status.source) if status.HasField("source") else None,
-        records=decode_gossip(status.records),
-        suspected=tuple(map(NodeId, status.suspected)),
-        reachable=tuple(map(NodeId, status.reachable)),
-        membership=decode_membership(status.membership),
-    )

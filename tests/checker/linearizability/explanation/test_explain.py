@@ -16,10 +16,11 @@ from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.locks import Mutex, OwnedMutex
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.models.sequences import AppendList, Text
+from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel
+from hearsay.checker.models.text import Text
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 
 
 def the_anomaly(text: str) -> Anomaly:

@@ -10,7 +10,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from hearsay.cli.init_ci.files import address_of, pack_wheel
+from hearsay.cli.init_ci.wheel import address_of, pack_wheel
 
 GIT = {"vcs_info": {"vcs": "git", "commit_id": "c0", "requested_revision": "main"}}
 HASHED = {"archive_info": {"hashes": {"sha256": "ab"}}}

@@ -8,10 +8,11 @@ from pathlib import Path
 import pytest
 
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.cli.inspecting.log import AROUND_FAILURE, LogSelection, Part, part_around, show_log
+from hearsay.cli.inspecting.log import LogSelection, show_log
+from hearsay.cli.inspecting.time_window import AROUND_FAILURE, Part, part_around
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory

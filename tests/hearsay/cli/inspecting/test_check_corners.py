@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from tests.commands import hearsay_here
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from typer.main import get_command
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.main import app
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate

@@ -16,7 +16,8 @@ import pytest
 from rich.console import Console
 
 from hearsay.campaign.records import Findings, Ran
-from hearsay.cli.running.campaign import CampaignOptions, Screen
+from hearsay.cli.running.campaign import CampaignOptions
+from hearsay.cli.running.campaign_output import Screen
 from hearsay.cli.terminal import Terminal
 from hearsay.runs.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here

@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 
 from hearsay.base.names import Nanos
-from hearsay.cli.running.run import StatusLine
+from hearsay.cli.running.status_line import StatusLine
 from hearsay.driver.driver import Phase
 from hearsay.histories.op import FOREVER
 from hearsay.runs.options import RunOptions

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
 from hearsay.library import run as library

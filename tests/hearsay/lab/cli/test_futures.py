@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import BadInput, ExitCode
-from hearsay.lab.cli.replay import try_futures
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.lab.cli.continuations import try_futures
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.provenance import record_of

@@ -10,7 +10,7 @@ from typing import Final
 
 import pytest
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.lab.simulated.run import read_plan
 from hearsay.runs.store import RunStore
 from tests.commands import command, hearsay, hearsay_here

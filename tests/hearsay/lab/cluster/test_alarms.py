@@ -14,7 +14,7 @@ from hearsay.histories.cluster.log_lines import message_of
 from hearsay.lab.cluster.system import system
 from hearsay.protos.generated.gossip_raft_pb2 import StatusRequest
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer
-from hearsay.system_under_test.gossip_raft.runtime.records import JsonLines
+from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonLines
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
 
 

@@ -63,7 +63,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.workloads.catalogue import WORKLOADS, workload
-from hearsay.workloads.options import UnknownWorkload
+from hearsay.workloads.errors import UnknownWorkload
 
 READ, WRITE, CAS = Read("x"), Write("x", 1), CompareAndSet("x", None, 2)
 TXN = Txn("", (Read("x"), Write("y", 1), Append("z", 2)))

@@ -9,7 +9,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from hearsay import Node, Ok, Write
-from hearsay.lab.cluster.system import Control, system
+from hearsay.lab.cluster.admin import Control
+from hearsay.lab.cluster.system import system
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.types import Membership
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections

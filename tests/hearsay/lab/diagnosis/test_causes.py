@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import (
     VoteTold,
 )
 from hearsay.judging.diagnosis import NOTHING
-from hearsay.lab.diagnosis import stalls, surroundings
+from hearsay.lab.diagnosis import blame, stalls
 from hearsay.lab.diagnosis.traced import Traced
 
 ALL = ("n0", "n1", "n2")
@@ -48,31 +48,29 @@ def pulling(*terms: int, then: tuple[NodeEvent, ...] = ()) -> Traced:
 @pytest.mark.parametrize(
     ("teller", "blamed", "rule"),
     [
-        ("n0", ("n0",), surroundings.COMPARE),
-        ("gossip", (), surroundings.OWN_BRANCH),
-        ("", (), surroundings.FOLLOW_COMMIT),
+        ("n0", ("n0",), blame.COMPARE),
+        ("gossip", (), blame.OWN_BRANCH),
+        ("", (), blame.FOLLOW_COMMIT),
     ],
 )
 def test_a_wrong_commit_is_the_fault_of_the_source_only_if_it_told_so(
     teller: str, blamed: tuple[str, ...], rule: str
 ) -> None:
-    found = surroundings.wrong_commit(
-        pulling(1, 1, then=(Committed(9, 2, 1, None, teller),)), "n1", 9
-    )
+    found = blame.wrong_commit(pulling(1, 1, then=(Committed(9, 2, 1, None, teller),)), "n1", 9)
     assert (found.nodes, found.rule) == (blamed, rule)
 
 
 def test_a_follower_that_commits_more_than_its_source_is_to_blame_itself() -> None:
     run = pulling(1, then=(Appended(8, 2, 2, 0), Committed(9, 2, 2, None, "n0")))
-    found = surroundings.wrong_commit(run, "n1", 9)
+    found = blame.wrong_commit(run, "n1", 9)
     assert found.said == "n1 had pulled that entry from n0, whose commit point was only 0"
     assert not found.nodes
 
 
 def test_a_source_that_continues_another_log_is_blamed() -> None:
     sent = (Appended(9, 3, 2, 0),)
-    assert surroundings.wrong_entry(pulling(1, 1, then=sent), "n1", 9).nodes == ("n0",)
-    assert surroundings.wrong_entry(pulling(1, 2, then=sent), "n1", 9) is NOTHING
+    assert blame.wrong_entry(pulling(1, 1, then=sent), "n1", 9).nodes == ("n0",)
+    assert blame.wrong_entry(pulling(1, 2, then=sent), "n1", 9) is NOTHING
 
 
 @pytest.mark.parametrize(
@@ -91,14 +89,14 @@ def test_wrong_voters_are_traced_to_a_restart_or_a_snapshot(
 ) -> None:
     leader = [*log(1), MembershipChanged(1, 1, ALL[:2]), SnapshotTaken(2, 1, 1, 0, 0)]
     run = Traced({"n0": leader, "n1": [booted(), SourceChosen(3, "n0"), *then]})
-    assert surroundings.wrong_voters(run, ("n1",), 7)[1:3] == blamed
+    assert blame.wrong_voters(run, ("n1",), 7)[1:3] == blamed
 
 
 def test_a_snapshot_is_wrong_only_if_several_others_agree() -> None:
     taken = {node: [SnapshotTaken(5, 1, 1, 0, int(node == "n1"))] for node in ALL}
-    assert surroundings.odd_snapshot(Traced(taken), "n0", 5).nodes == ("n1",)
+    assert blame.odd_snapshot(Traced(taken), "n0", 5).nodes == ("n1",)
     del taken["n2"]
-    assert surroundings.odd_snapshot(Traced(taken), "n0", 5) is NOTHING
+    assert blame.odd_snapshot(Traced(taken), "n0", 5) is NOTHING
 
 
 @pytest.mark.parametrize(

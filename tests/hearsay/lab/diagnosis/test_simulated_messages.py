@@ -8,8 +8,8 @@ from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.trace import SourceChosen
 from hearsay.judging.messages import CLIENTS
 from hearsay.lab.cluster.client_log import by_operation
-from hearsay.lab.diagnosis.inspector import routes_from_attempts, routes_from_traces, writes_of
-from hearsay.lab.diagnosis.messages import AROUND_NS, CapturedMessages, capture
+from hearsay.lab.diagnosis.message_capture import AROUND_NS, CapturedMessages, capture
+from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
 from hearsay.lab.exploration.swarm import draw_plan
 from hearsay.lab.simulated.run import Simulated, simulate
 

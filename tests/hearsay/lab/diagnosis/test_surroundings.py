@@ -21,7 +21,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
-from hearsay.judging.diagnosis import faults_of
+from hearsay.judging.fault_context import faults_of
 from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
 from tests.checker.raft.scripts import booted
 from tests.fake_system import cuts_in

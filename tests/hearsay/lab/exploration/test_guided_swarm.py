@@ -11,7 +11,7 @@ from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import plan_of
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
 from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.checks import promises_of
+from hearsay.lab.simulated.guarantees import promises_of
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.clock import DriftClock

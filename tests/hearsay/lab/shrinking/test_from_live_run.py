@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput, ExitCode
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos
 from hearsay.histories.cluster.event import Invoked, Opened
 from hearsay.histories.journal import JournalWriter, read_journal

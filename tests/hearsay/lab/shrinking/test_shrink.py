@@ -53,9 +53,9 @@ from hearsay.nemesis.target import All, Leader, Named, There
 from hearsay.nemesis.trigger import Leads, Restarts
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.shrinking.candidate import simpler_faults, without_triggers
+from hearsay.shrinking.simplification import simpler_faults, without_triggers
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
-from hearsay.workloads.generators.combinators import ScriptedCall, script_of
+from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
 from tests.zoo.command import SHRUNK
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.names import MS
-from hearsay.lab.simulated.checks import ROUNDS_MIN, promises_of
+from hearsay.lab.simulated.guarantees import ROUNDS_MIN, promises_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions

@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import Any
 
 from hearsay import Files
-from hearsay.nemesis.conditions import Evidence, FailingSync, Tearing
+from hearsay.nemesis.conditions import FailingSync, Tearing
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.power.supply import PowerSupply
+from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.call import SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler, Trap
+from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import ROOT, TIMEOUT_S
 from tests.supervised import require_supervisor

@@ -16,7 +16,7 @@ from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.faults.disk import LosePower
 from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.supervisor.supervisor import obstacle
+from hearsay.nemesis.supervisor.probe import obstacle
 from hearsay.nemesis.target import All
 from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in

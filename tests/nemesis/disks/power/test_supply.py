@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.wall_clock import utc_now
-from hearsay.nemesis.conditions import Evidence, FailingSync
+from hearsay.nemesis.conditions import FailingSync
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import Answer
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python

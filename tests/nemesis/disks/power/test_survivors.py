@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from hearsay.nemesis.conditions import Tearing
-from hearsay.nemesis.disks.power.inodes import choose_survivors, surviving_size
+from hearsay.nemesis.disks.power.torn_writes import choose_survivors, surviving_size
 
 A, B, C = CHANGED = (0, 512, 1024)
 PREFIXES = {(A,), (A, B)}

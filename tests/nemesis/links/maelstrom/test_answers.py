@@ -25,7 +25,7 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.notation import parse_history
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.asked import checkers_of
 from hearsay.planning.defaults import with_defaults

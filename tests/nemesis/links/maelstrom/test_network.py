@@ -7,7 +7,11 @@ import statistics
 
 import pytest
 
-from hearsay.system_under_test.maelstrom import LatencyDistribution, MaelstromNetwork, Topology
+from hearsay.system_under_test.maelstrom_network import (
+    LatencyDistribution,
+    MaelstromNetwork,
+    Topology,
+)
 
 
 @pytest.mark.parametrize(

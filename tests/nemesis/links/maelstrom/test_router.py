@@ -17,7 +17,7 @@ from hearsay.histories.cluster.messages import MessageWriter, read_counts, read_
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Condition, Cut, Lossy, Slow, Throttled
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 
 NODES = ("n0", "n1", "n2")
 HOUR_S = 3600

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hearsay.nemesis.links.maelstrom.router import all_services
+from hearsay.nemesis.links.maelstrom.services import all_services
 
 Ask = Callable[..., dict[str, Any]]
 SEEDS = range(20)

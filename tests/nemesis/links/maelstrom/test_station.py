@@ -15,9 +15,10 @@ import pytest
 
 from hearsay.base.wall_clock import RunClock
 from hearsay.nemesis.links.maelstrom import station
+from hearsay.nemesis.links.maelstrom.line_stream import LineStream
+from hearsay.nemesis.links.maelstrom.network import Stations
 from hearsay.nemesis.links.maelstrom.router import message_of
-from hearsay.nemesis.links.maelstrom.station import LineStream, Stations
-from hearsay.system_under_test.maelstrom import MaelstromNetwork
+from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.processes.child import ChildProcess
 
 PATIENCE_S = 20

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import MS, Nanos
-from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import asdict
 
 from hearsay.base.names import Nanos
-from hearsay.nemesis.conditions import UNMET
+from hearsay.nemesis.evidence import UNMET
 from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
@@ -20,9 +20,9 @@ from hearsay.nemesis.links.conditions import (
     Slow,
     SlowClose,
     Throttled,
-    evidence_of,
 )
-from hearsay.nemesis.links.layer import LinkCounts
+from hearsay.nemesis.links.evidence import evidence_of
+from hearsay.nemesis.links.link_state import LinkCounts
 
 NANOS = Nanos(5)
 QUIET = LinkCounts(bytes_passed=812, connections_opened=3)

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 import grpc
 import pytest
 
+from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.base.tasks import LoopErrors
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
     Condition,

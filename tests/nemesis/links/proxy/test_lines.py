@@ -6,7 +6,7 @@ import random
 
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Lossy
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.link_state import Gate
 from hearsay.nemesis.links.proxy.lines import LineRelay
 
 

@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.link_state import Gate
 from hearsay.nemesis.links.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
 from hearsay.nemesis.links.proxy.relay import ConnectionRelay
 

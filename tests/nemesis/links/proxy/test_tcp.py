@@ -16,7 +16,7 @@ from hearsay.base.names import Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import Cut, Slow
-from hearsay.nemesis.links.layer import BUFFER_MAX, READ_MAX, LinkCounts
+from hearsay.nemesis.links.link_state import BUFFER_MAX, READ_MAX, LinkCounts
 from hearsay.nemesis.links.proxy.control import MAIN, ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Server, dial
 

@@ -6,7 +6,7 @@ import socket
 import struct
 from typing import Final
 
-from hearsay.nemesis.links.switch.wire import ACK, IP_AT, TCP, UDP
+from hearsay.nemesis.links.switch.packet import ACK, IP_AT, TCP, UDP
 
 ADDRESSES: Final = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3"}
 

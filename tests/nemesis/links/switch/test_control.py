@@ -11,10 +11,11 @@ from contextlib import ExitStack
 import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.nemesis.conditions import Evidence, Link
+from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links import layer
 from hearsay.nemesis.links.conditions import Cut, Flapping, Slow
-from hearsay.nemesis.links.switch.hosts import Port, Switch
+from hearsay.nemesis.links.switch.switch import Port, Switch
 from tests.nemesis.links.switch.frames import ADDRESSES, datagram, segment
 
 AB = [Link("a", "b")]

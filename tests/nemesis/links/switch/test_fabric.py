@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import asdict
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.nemesis.conditions import UNMET, Evidence, Link
+from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.evidence import UNMET, Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,
     Crowded,
@@ -20,11 +21,12 @@ from hearsay.nemesis.links.conditions import (
     Slow,
     SlowClose,
     Throttled,
-    evidence_of,
 )
-from hearsay.nemesis.links.layer import Gate
+from hearsay.nemesis.links.evidence import evidence_of
+from hearsay.nemesis.links.link_state import Gate
 from hearsay.nemesis.links.switch import wire
-from hearsay.nemesis.links.switch.wire import ACK, FIN, ICMP, IGMP, RST, SYN, Fabric, Packet, parse
+from hearsay.nemesis.links.switch.fabric import Fabric
+from hearsay.nemesis.links.switch.packet import ACK, FIN, ICMP, IGMP, RST, SYN, Packet, parse
 from tests.nemesis.links.switch.frames import ADDRESSES, datagram, frame, segment
 
 PORT = 80

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.nemesis.links.switch.wire import (
+from hearsay.nemesis.links.switch.packet import (
     ACK,
     FIN,
     ICMP,

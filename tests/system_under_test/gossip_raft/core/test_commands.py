@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.system_under_test.gossip_raft.core import describe
+from hearsay.system_under_test.gossip_raft.core.log.digest import log_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
-from hearsay.system_under_test.gossip_raft.core.log.log import log_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import INTEGER_MAX, StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
-from hearsay.base.errors import ExitCode
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import RunClock, deadline_after, pause
 from hearsay.checker.base import Budget

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
 
 
 @contextmanager

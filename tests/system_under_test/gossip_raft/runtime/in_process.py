@@ -13,8 +13,8 @@ from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
-from hearsay.system_under_test.gossip_raft.runtime.records import JsonLines
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
+from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonLines
 
 NOBODY = "127.0.0.1:1"
 

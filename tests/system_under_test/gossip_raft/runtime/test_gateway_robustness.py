@@ -11,7 +11,7 @@ import httpx
 import pytest
 import pytest_asyncio
 
-from hearsay.system_under_test.gossip_raft.core.state_machine import RETENTION
+from hearsay.system_under_test.gossip_raft.core.raw_log import RETENTION
 from hearsay.system_under_test.gossip_raft.core.types import (
     Raw,
 )

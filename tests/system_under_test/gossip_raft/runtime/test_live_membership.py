@@ -24,11 +24,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
-    Administrator,
-    Connections,
-    GrpcClient,
-)
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
     PATIENCE,

@@ -31,11 +31,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import (
-    DataDirectory,
-    Files,
-    FileStorage,
-)
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, with_bug

@@ -27,11 +27,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk import storage as storage_module
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import (
-    DataDirectory,
-    Files,
-    FileStorage,
-)
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, StorageError
 from tests.system_under_test.gossip_raft.runtime.failing_files import (
     Crash,

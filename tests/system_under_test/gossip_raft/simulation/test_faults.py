@@ -10,11 +10,10 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.conditions import Moment
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
 from hearsay.nemesis.faults.disk import (
     FailSync,
     FillDisk,
-    FlipBit,
-    LoseDisk,
     LosePower,
     ReadOnlyDisk,
     SlowDisk,

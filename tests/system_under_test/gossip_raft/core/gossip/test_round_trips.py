@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import RoundTrips
+from hearsay.system_under_test.gossip_raft.core.gossip.rtt import RoundTrips
 
 A, B = NodeId("a"), NodeId("b")
 times = st.integers(0, 10**12).map(Nanos)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hashlib import blake2b
 
-from hearsay.system_under_test.gossip_raft.core.log.log import chain, entry_digest, log_digest
+from hearsay.system_under_test.gossip_raft.core.log.digest import chain, entry_digest, log_digest
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     Command,

@@ -6,8 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
+from hearsay.system_under_test.gossip_raft.core.raw_log import RawLog, Retention
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.state_machine import RawLog, Retention, StateMachine
+from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (
     NOTHING_COMPACTED,
     Command,

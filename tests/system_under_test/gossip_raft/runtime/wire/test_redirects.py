@@ -14,11 +14,10 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     ReadKeys,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId
-from hearsay.system_under_test.gossip_raft.runtime.wire import client as redirects
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
+from hearsay.system_under_test.gossip_raft.runtime.wire import redirect_cache
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import (
     REMEMBERED_NS,
-    Connections,
-    GrpcClient,
     Redirects,
 )
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
@@ -64,7 +63,7 @@ def test_any_other_answer_ends_the_redirect(known: Redirects, came: Message | st
 
 
 async def test_a_client_spares_the_follower(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(redirects, "REMEMBERED_NS", 10**12)
+    monkeypatch.setattr(redirect_cache, "REMEMBERED_NS", 10**12)
     async with FakeNode(NotLeader(N1)).serving() as follower, FakeNode(RESULTS).serving() as leader:
         connections = Connections({N0: follower.address, N1: leader.address}, "test")
         client = GrpcClient(ClientId("c"), connections, N0, PATIENCE, redirects=Redirects())

@@ -1,0 +1,36 @@
+"""Determine when anomalies became visible."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_time
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER
+
+
+def in_time(verdict: Verdict, history: History) -> Verdict:
+    """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted by it."""
+    if not isinstance(verdict, Invalid):
+        return verdict
+    dated = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
+    return replace(verdict, anomalies=tuple(sorted(dated, key=by_time)))
+
+
+def visible_at(anomaly: Anomaly, history: History) -> int | None:
+    """Return when ``anomaly`` became visible; ``None`` if that is unknown.
+
+    The result is ``anomaly.at`` if that is set, or else the completion time of the operation
+    ``anomaly.culprit``. Failing that, it is the latest completion among the operations in
+    ``anomaly.evidence``, or their latest invocation if none completed.
+    """
+    if anomaly.at is not None:
+        return anomaly.at
+    count = len(history.ops)
+    if anomaly.culprit is not None and anomaly.culprit < count:
+        answered = history.op(anomaly.culprit).completed
+        if answered != FOREVER:
+            return answered
+    ops = [history.op(index) for index in anomaly.evidence if index < count]
+    answers = [op.completed for op in ops if op.completed != FOREVER]
+    return max(answers, default=max((op.invoked for op in ops), default=None))

@@ -1,0 +1,62 @@
+"""Check that nodes share their writes at all, which weak isolation does not demand."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.by_workload.answers import elements_of
+from hearsay.checker.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.call import Append, Ok, Read, Value, Write
+from hearsay.histories.ending import steps_of, values_read
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key
+from hearsay.histories.op import Op
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationChecker:
+    """Check that some read saw a write that another node had taken, if values never recur.
+
+    Nodes that keep their writes to themselves are read-committed, and lose nothing that a final
+    read could show if each of them has written every key.  It is a violation if no read of the
+    run saw a foreign write, although a final read was made of a key that another node had written.
+    """
+
+    name: str = "replication"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        writers: dict[str, dict[Value, Op]] = {}
+        for op in history.ops:
+            for step in steps_of(op.call):
+                if isinstance(step, Write | Append):
+                    value = step.value if isinstance(step, Write) else step.element
+                    writers.setdefault(step.key, {})[value] = op
+        unshared = (
+            Anomaly(
+                "never-replicated",
+                f"no read ever saw a write that another node had taken: in the end {read.node}"
+                f" still lacks what {write.node} wrote to {describe_key(key)}",
+                ops=(write, read),
+                given="all other reads",
+            )
+            for read in history.ops
+            if read.invoked >= history.last_reads_from > 0
+            for key, _ in values_read(read)
+            for write in writers.get(key, {}).values()
+            if write.node != read.node and isinstance(write.outcome, Ok)
+        )
+        is_shared = any(_sees_foreign_write(op, writers) for op in history.ops)
+        first = None if is_shared else next(unshared, None)
+        return conclude([first] if first else [], answers_in(history))
+
+
+def _sees_foreign_write(op: Op, writers: dict[str, dict[Value, Op]]) -> bool:
+    if not isinstance(op.outcome, Ok):
+        return False
+    keys = (step.key for step in steps_of(op.call) if isinstance(step, Read))
+    return any(
+        writers.get(key, {}).get(element, op).node != op.node
+        for key, value in zip(keys, op.outcome.values, strict=False)
+        for element in elements_of(value)
+    )

@@ -1,0 +1,47 @@
+"""Check that every node answered at the end of a run, if the verdict rests on those answers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
+from hearsay.histories.call import Ok
+from hearsay.histories.history import History
+from hearsay.histories.op import Op
+
+
+@dataclass(frozen=True, slots=True)
+class FinalAnswersChecker:
+    """Check that each node that clients ever asked has answered one of the final calls.
+
+    A node that stays silent could hide any loss.  It is invalid if it was asked in vain, and the
+    verdict is inconclusive if it was not asked.
+    """
+
+    name: str = "final-reads"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        finals: dict[str, list[Op]] = {op.node: [] for op in history.ops}
+        for op in history.ops:
+            if op.invoked >= history.last_reads_from:
+                finals[op.node].append(op)
+        found = [
+            Anomaly(
+                "no-final-answer",
+                f"{node or 'the system'} did not answer its final read, though every fault had been"
+                f" healed: {outcome.reason}",
+                ops=ops,
+            )
+            for node, ops in finals.items()
+            if ops and not isinstance(outcome := ops[-1].outcome, Ok)
+            if not any(isinstance(op.outcome, Ok) for op in ops)
+        ]
+        unasked = [node for node, ops in finals.items() if node and not ops]
+        detail = f"no final read was made at {', '.join(unasked)}"
+        return conclude(
+            found,
+            Observations(used=sum(map(bool, finals.values())), what="nodes read at the end"),
+            undecided=Inconclusive(Cause.NOT_SERVING, detail) if unasked else None,
+        )

@@ -1,0 +1,71 @@
+"""Explain a stale read of a string that clients write and append to."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
+from hearsay.checker.models.text import text_of
+from hearsay.histories.call import (
+    Append,
+    Failed,
+    Ok,
+    Read,
+    Write,
+)
+from hearsay.histories.notation import (
+    Clock,
+    describe_value,
+)
+from hearsay.histories.op import Op
+
+
+def tell_of_texts(
+    ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: Clock
+) -> tuple[Explanation, list[Op]] | None:
+    """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
+
+    The object is a string that clients overwrite and append to. A read of "abc" must stem from a
+    write of a prefix, such as "a". The read is stale if it misses a write or append that ran
+    entirely after every write of a prefix, and entirely before the read.
+
+    Args:
+        ops: All ops of the object, among which to look for the read's possible writes.
+        evidence: The ops among which to look for the change that was missed.
+        read: The first op whose answer cannot be explained.
+        clock: Formats moments.
+    """
+    if not isinstance(read.call, Read) or not isinstance(read.outcome, Ok):
+        return None
+    if (text := text_of(read.outcome)) is None:
+        return None
+    beginnings = [
+        op
+        for op in ops
+        if isinstance(op.call, Write)
+        and not isinstance(op.outcome, Failed)
+        and op.invoked <= read.completed
+        and text.startswith(str(op.call.value))
+    ]
+    for change in evidence:
+        match change.call, change.outcome:
+            case Append(element=str() as piece), Ok() if piece not in text:
+                did = "appended"
+            case Write(value=str() as piece), Ok() if not text.startswith(piece):
+                did = "written"
+            case _:
+                continue
+        is_newer = all(write.completed < change.invoked for write in beginnings)
+        if is_newer and change.completed < read.invoked:
+            missed = f"{describe_value(piece)}, which process {change.process} had {did}"
+            explanation = Explanation(
+                symptoms.STALE_READ,
+                f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
+                f" {clock(change.completed)}, before the read began, and no later write explains"
+                " the text",
+                "Stale read",
+                f"process {read.process} missed {missed}",
+            )
+            return explanation, [*beginnings[-1:], change, read]
+    return None

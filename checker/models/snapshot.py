@@ -1,0 +1,124 @@
+"""Make any state of a user's model hashable, and safe from the model's own changes."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import OrderedDict, deque
+from collections.abc import Collection, Hashable, Iterable
+from copy import copy, deepcopy
+from enum import Enum
+from typing import Any, Final, cast
+
+from hearsay.histories.values import FrozenDict, identity
+
+_ATOMS: Final = frozenset({int, str, bytes, type(None), type})
+_CONTAINERS: Final = frozenset({tuple, list, frozenset, set, dict})
+
+
+class Snapshot:
+    """A state that nobody can change. Two are equal if their contents and all their types are.
+
+    Attributes:
+        hides_order: True if equality ignores the order of some dict's entries.
+    """
+
+    __slots__ = ("_contents", "_copy", "_hash", "_state", "hides_order")
+
+    def __init__(self, state: Any, *, ordered: bool) -> None:
+        """Take over ``state``; the order of a dict's entries counts only if ``ordered``.
+
+        Raises:
+            TypeError: Some part of ``state`` cannot be compared.
+        """
+        walk = _Walk(ordered=ordered)
+        self._contents = walk.contents(state)
+        self._hash = hash(self._contents)
+        is_flat = walk.mutables == 1 and type(state) in (dict, list, set)
+        is_tree = walk.is_plain and len(walk.ids) == walk.mutables  # No part occurs twice.
+        deep = _copy_plain if is_tree else deepcopy
+        self._copy = None if not walk.mutables else copy if is_flat else deep
+        self._state = state
+        self.hides_order = bool(walk.dicts)
+
+    def __hash__(self) -> int:
+        return self._hash
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Snapshot) and self._contents == other._contents
+
+    def copy(self) -> Any:
+        """Return the state, for a model that may change it."""
+        return self._state if self._copy is None else self._copy(self._state)
+
+    def reversed_copy(self) -> Any:
+        """Return an equal state whose dicts have their entries in the opposite order."""
+        if self._copy is copy:
+            return dict(reversed(self._state.items()))
+        state = self.copy()
+        walk = _Walk(ordered=False)
+        walk.contents(state)
+        for each in walk.dicts.values():
+            for key in reversed(list(each)):
+                each[key] = each.pop(key)
+        return state
+
+
+def _copy_plain(part: Any) -> Any:
+    """Do what ``deepcopy`` does, but faster, for a tree of built-in containers."""
+    kind = type(part)
+    if kind is dict:
+        return {key: _copy_plain(value) for key, value in part.items()}
+    if kind is list or kind is tuple:
+        return kind([each if type(each) in _ATOMS else _copy_plain(each) for each in part])
+    return set(part) if kind is set else part
+
+
+@dataclasses.dataclass(slots=True, kw_only=True)
+class _Walk:
+    """One pass over a state; ``dicts`` collects, by ``id``, those whose order it ignored."""
+
+    ordered: bool
+    mutables: int = 0
+    ids: set[int] = dataclasses.field(default_factory=set)
+    is_plain: bool = True
+    dicts: dict[int, dict[object, object]] = dataclasses.field(default_factory=dict)
+
+    def contents(self, part: Any) -> Hashable:
+        kind: Any = type(part)
+        if kind in _ATOMS:
+            return cast("Hashable", part)
+        if kind is FrozenDict:
+            return kind, identity(part)
+        if kind is bool or kind is float or isinstance(part, Enum):
+            return kind, part  # The type tells True from 1.
+        self.is_plain &= kind in _CONTAINERS
+        if not isinstance(part, (tuple, frozenset)):
+            self.mutables += 1
+            self.ids.add(id(part))
+        match part:
+            case tuple() | list() | deque() | bytearray():
+                return kind, *self._each(part)
+            case frozenset() | set():
+                return kind, frozenset(self._each(part))
+            case dict():
+                keys, values = self._each(part), self._each(part.values())
+                if self.ordered or isinstance(part, OrderedDict):
+                    return kind, *keys, *values
+                if len(part) > 1:
+                    self.dicts[id(part)] = part
+                return kind, frozenset(zip(keys, values, strict=True))
+            case _ if dataclasses.is_dataclass(part):
+                fields = dataclasses.fields(part)
+                return kind, *(self.contents(getattr(part, field.name)) for field in fields)
+            case _ if kind.__hash__ not in (None, object.__hash__):
+                return kind, deepcopy(part)
+            case _ if hasattr(part, "__dict__") and not callable(part):
+                return kind, *map(self.contents, sorted(vars(part).items()))
+            case _:
+                raise TypeError(
+                    f"a state cannot hold a {kind.__name__}: build it of numbers, texts, tuples,"
+                    " lists, sets, dicts and dataclasses"
+                )
+
+    def _each(self, parts: Collection[Any]) -> Iterable[Hashable]:
+        return parts if _ATOMS.issuperset(map(type, parts)) else map(self.contents, parts)

@@ -1,0 +1,74 @@
+"""A model of a string with the calls write, append and read."""
+
+from __future__ import annotations
+
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
+from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.notation import describe_value
+
+
+class Text(Model[str]):
+    """One key of the key-value service that Porcupine's tests model (put, append, get).
+
+    1. A write replaces the text, an append adds to its end.
+    2. A read returns the text.  Before the first write the text is empty, and a read may return
+       None instead.
+    3. A compare-and-set is as in a register. It also stands for a write or an append that returned
+       the old text.
+    """
+
+    name = "kv"
+    independent_keys = True
+
+    def __init__(self, initial: Scalar = None) -> None:
+        """Create the model; ``initial`` is the string before the first write, and None means ""."""
+        match initial:
+            case None | str():
+                self.initial = initial or ""
+            case _:
+                given = describe_value(initial)
+                raise ValueError(f"a {self.name} needs a string as initial value, not {given}")
+
+    def step(self, state: str, call: Call, outcome: Ok | None) -> str | Inconsistent:
+        match call:
+            case Write(value=str() as text):
+                return text
+            case Append(element=str() as text):
+                return state + text
+            case Read():
+                if outcome is None or text_of(outcome) == state:
+                    return state
+                answer = describe_value(outcome.values[0])
+                was = describe_value(state)
+                return Inconsistent(f"the text was {was}, the read answered {answer}")
+            case CompareAndSet(expected=expected, replacement=str() as text):
+                swapped = state == (expected or "")
+                if outcome is not None:
+                    found = outcome.values[0]
+                    if swapped if found == UNTOLD else text_of(outcome) != state:
+                        was, answer = describe_value(state), describe_value(found)
+                        return Inconsistent(f"the text was {was}, the call found {answer}")
+                return text if swapped else state
+            case _:
+                raise ForeignCall(self.name, call)
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        match call:
+            case Read():
+                return True
+            case Write(value=str()) | CompareAndSet(replacement=str()):
+                return False
+            case Append(element=str() as text):
+                return not text
+            case _:
+                raise ForeignCall(self.name, call)
+
+    def describe(self, state: str) -> str:
+        return describe_value(state)
+
+
+def text_of(outcome: Ok) -> str | None:
+    """Return the text that a read answered, or None if the answer is not a text."""
+    answer = outcome.values[0]
+    return "" if answer is None else answer if isinstance(answer, str) else None

@@ -1,0 +1,76 @@
+"""A register that counts its versions, where a write names the version that it replaces."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import TypeAlias
+
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.model import Inconsistent, Model
+from hearsay.histories.call import Call, Ok, Put, Read
+from hearsay.histories.notation import describe_value
+from hearsay.histories.values import identity, value_of
+
+VersionedState: TypeAlias = tuple[Hashable, int]
+"""The pair (value tagged with its type, version); the version is 0 before the first put."""
+
+
+class VersionedRegister(Model[VersionedState]):
+    """One key of the key-value service of MIT's course 6.5840.
+
+    1. A put takes effect exactly if it names the current version, which then grows by one. It
+       returns whether it took effect. A put that completes ok without a return value may or may not
+       have taken effect; unlike an indeterminate one, it cannot take effect after its completion.
+    2. A read returns the value and its version, or None where there is no value yet.
+    """
+
+    name = "versioned-kv"
+    independent_keys = True
+    initial: VersionedState = (identity(None), 0)
+
+    def step(
+        self, state: VersionedState, call: Call, outcome: Ok | None
+    ) -> VersionedState | Inconsistent:
+        _, version = state
+        match call:
+            case Put():
+                fits = call.version == version
+                answered = outcome.values if outcome is not None else ()
+                if answered not in ((), (fits,)):
+                    verb = "took effect" if answered[0] else "was refused"
+                    return Inconsistent(
+                        f"the version was {version}, but the put for version {call.version} {verb}"
+                    )
+                return (identity(call.value), version + 1) if fits else state
+            case Read():
+                if outcome is None or _seen(outcome) == state:
+                    return state
+                answer = describe_value(outcome.values[0])
+                held = self.describe(state)
+                return Inconsistent(f"the key held {held}, but the read answered {answer}")
+            case _:
+                raise ForeignCall(self.name, call)
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        match call:
+            case Put():
+                return outcome is not None and outcome.values == (False,)
+            case Read():
+                return True
+            case _:
+                raise ForeignCall(self.name, call)
+
+    def describe(self, state: VersionedState) -> str:
+        value, version = state
+        return f"{describe_value(value_of(value))}, version {version}" if version else "nothing"
+
+
+def _seen(outcome: Ok) -> Hashable:
+    """Convert a read's answer to a ``VersionedState``; return None if the answer is malformed."""
+    match outcome.values[0]:
+        case None | ():
+            return VersionedRegister.initial
+        case (value, int() as version):
+            return identity(value), version
+        case _:
+            return None

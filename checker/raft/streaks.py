@@ -1,0 +1,161 @@
+"""The polls of one life of a node, and the streaks in which its answers stayed the same.
+
+A status is a hint. Any of its fields may lag behind the others, and a stalled node shows half of
+a change for as long as the stall lasts. So it proves nothing that an answer *held*, unless the
+node was not stalled: it *worked* meanwhile, or it came to *rest* with that answer at the end of
+the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby, pairwise
+from typing import Final
+
+from hearsay.base.names import SECOND
+from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
+from hearsay.histories.op import FOREVER
+
+BRIEFLY_NS: Final = 2 * SECOND // 10
+HOLD_NS: Final = 4 * SECOND // 10
+LONG_NS: Final = 3 * SECOND
+"""The times for which an answer must hold; no field lags for ``LONG_NS`` unless its node stalls."""
+
+STALL_MAX_NS: Final = 5 * SECOND
+"""Without a fault, no node that goes on answering is stalled for this long."""
+
+STEP_MAX_NS: Final = SECOND
+"""A longer time between two steps of a node's progress may have been a stall."""
+
+POLLS_MIN: Final = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    """The witness of a fact: what ``node`` answered, up to the time ``at``."""
+
+    node: str
+    at: int
+    words: str
+
+    def __str__(self) -> str:
+        return f"{self.node} at {self.at / SECOND:.3f} s: {self.words}"
+
+
+@dataclass(frozen=True, slots=True)
+class PolledLife:
+    """The ``polls`` of one life of a node, in order.
+
+    ``watched_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
+    time between two polls counts only up to ``BRIEFLY_NS``, because the node may have been paused;
+    that of an answer counts only as far as it is usual.
+    ``healed`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
+    ``faults`` has the times during which each fault of the run was active.
+    """
+
+    polls: Sequence[NodePoll]
+    watched_ns: Sequence[int]
+    healed: int
+    faults: Sequence[range]
+
+    def without_faults_ns(self, streak: Streak) -> int:
+        """Return the longest time for which ``streak`` was watched while no fault was active."""
+        longest = current = 0
+        watched = zip(streak.polls, streak.watched_ns, strict=True)
+        for (earlier, since), (later, until) in pairwise(watched):
+            is_hit = any(it.start <= later.asked and earlier.asked < it.stop for it in self.faults)
+            current = 0 if is_hit else current + until - since
+            longest = max(longest, current)
+        return longest
+
+    def rests_from(self, k: int) -> bool:
+        """Return whether the node was watched for long, and without a fault, after ``polls[k]``."""
+        return (
+            self.polls[k].asked >= self.healed
+            and self.watched_ns[-1] - self.watched_ns[k] >= LONG_NS
+        )
+
+    def streaks(self, key: Callable[[Status], object]) -> Iterator[Streak]:
+        """Split the statuses wherever their ``key`` changes."""
+        statuses = [(k, poll) for k, poll in enumerate(self.polls) if isinstance(poll, StatusPoll)]
+        for _, group in groupby(statuses, lambda pair: key(pair[1].status)):
+            places, polls = zip(*group, strict=True)
+            rests = places[-1] == statuses[-1][0] and any(map(self.rests_from, places))
+            yield Streak(polls, [self.watched_ns[k] for k in places], rests)
+
+
+@dataclass(frozen=True, slots=True)
+class Streak:
+    """Successive ``polls`` of one life of a node that agree in some respect.
+
+    ``rests`` is true if they went on until the end of the run, and for long after its last fault.
+    """
+
+    polls: Sequence[StatusPoll]
+    watched_ns: Sequence[int]
+    rests: bool
+
+    @property
+    def status(self) -> Status:
+        """Return the last status."""
+        return self.polls[-1].status
+
+    def held(self, duration_ns: int) -> bool:
+        """Return whether the polls were repeated, and went on for ``duration_ns``."""
+        watched_ns = self.watched_ns[-1] - self.watched_ns[0]
+        return len(self.polls) >= POLLS_MIN and watched_ns >= duration_ns
+
+    def worked(self, duration_ns: int) -> bool:
+        """Return whether the node kept making progress for ``duration_ns``, without a backlog.
+
+        The first and the last poll do not count, since their fields may be from outside the streak.
+        """
+        statuses = [poll.status for poll in self.polls[1:-1]]
+        steps = [
+            watched_ns
+            for (before, after), watched_ns in zip(
+                pairwise(statuses), self.watched_ns[2:], strict=False
+            )
+            if (old := progress(before)) is not None
+            and (progress(after) or 0) >= max(old + 1, before.commit_index or 0)
+        ]
+        return sum(min(b - a, STEP_MAX_NS) for a, b in pairwise(steps)) >= duration_ns
+
+    def is_certain(self) -> bool:
+        """Return whether the polls agree for longer than a lag or a stall can explain."""
+        return self.rests or self.worked(LONG_NS)
+
+    def seen(self, what: str) -> Seen:
+        """Return the polls as a witness; ``what`` is what they said: "leader of term 3"."""
+        first, last = self.polls[0], self.polls[-1]
+        since = f"since {first.asked / SECOND:.3f} s, after its start {first.life}"
+        return Seen(first.node, last.answered, f"{what}, in {len(self.polls):,} polls {since}")
+
+
+def progress(status: Status) -> int | None:
+    """Return the index up to which the node has committed and applied, as far as it tells."""
+    indexes = (status.commit_index, status.applied_index)
+    return min((index for index in indexes if index is not None), default=None)
+
+
+def lives_of(polls: Iterable[NodePoll], faults: Sequence[range]) -> dict[str, list[PolledLife]]:
+    """Return the lives of each node, oldest first; each node's ``polls`` must be in order.
+
+    ``faults`` has the times during which each fault was active.
+    """
+    healed = max((fault.stop for fault in faults), default=0)
+    lives_by_node: dict[str, list[PolledLife]] = {}
+    by_node = sorted(polls, key=lambda poll: poll.node)
+    for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
+        own = list(group)
+        usual_ns = sorted(poll.answered - poll.asked for poll in own)[len(own) // 2]
+        watched_ns = [0]
+        for earlier, later in pairwise(own):
+            answer_ns = min(earlier.answered - earlier.asked, usual_ns)
+            gap_ns = min(later.asked - earlier.answered, BRIEFLY_NS)
+            watched_ns.append(watched_ns[-1] + answer_ns + gap_ns)
+        lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns, FOREVER, faults))
+    for lives in lives_by_node.values():
+        lives[-1] = replace(lives[-1], healed=healed)
+    return lives_by_node

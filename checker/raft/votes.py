@@ -1,0 +1,225 @@
+"""Check how one node chooses, persists, announces and recovers its terms and votes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
+from hearsay.histories.cluster.trace import (
+    Booted,
+    Persisted,
+    RoleChanged,
+    TermAdopted,
+    Voted,
+    VoteTold,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Vote:
+    candidate: str
+    sighting: Sighting
+
+
+class Ballot:
+    """The terms and votes of one node, checked event by event.
+
+    Only the order of the node's own events is used.  If the node dies before it has persisted or
+    sent a vote, that vote does not count: the next incarnation may vote for another candidate.
+    """
+
+    def __init__(self, node: str, findings: Violations) -> None:
+        self.term = 0
+        self._node = node
+        self._findings = findings
+        self._term_seen: Sighting | None = None
+        self._durable_term = 0
+        self._durable_vote: str | None = None
+        self._durable_seen: Sighting | None = None
+        self._sent_term = 0
+        self._sent_seen: Sighting | None = None
+        self._votes: dict[int, _Vote] = {}
+        self._in_memory: set[int] = set()
+        self._durable_votes: dict[int, str] = {}
+
+    def record_boot(self, event: Booted, here: Sighting, *, first: bool) -> None:
+        """Check the term and vote that the node restarted with; skip this on its ``first`` start.
+
+        ``here`` locates the event in the node's trace. A node that knows that it lost its disk need
+        not recover anything. The node's earlier votes still count, so a vote for a second candidate
+        in the same term is reported.
+        """
+        if is_wiped(event):
+            self._sent_term = 0
+        elif not first:
+            self._check_recovered(event, here)
+        for term in self._in_memory:
+            if term != event.term or self._votes[term].candidate != event.vote:
+                del self._votes[term]
+        self._in_memory.clear()
+        self.term, self._term_seen = event.term, here
+        self._make_durable(event.term, event.vote, here)
+
+    def record_term(self, event: TermAdopted | RoleChanged | Voted, here: Sighting) -> None:
+        """Record that the node acts in ``event.term``; report a violation if its term went back."""
+        if event.term < self.term:
+            self._report(
+                Invariant.TERMS,
+                f"{self._node} went back to term {event.term} after term {self.term}",
+                self._term_seen,
+                here,
+            )
+        elif event.term > self.term:
+            self.term, self._term_seen = event.term, here
+
+    def record_vote(self, event: Voted, here: Sighting) -> None:
+        self.record_term(event, here)
+        if event.term not in self._votes:
+            self._in_memory.add(event.term)
+        self._vote(event.term, event.candidate, here)
+
+    def leads(self, term: int, here: Sighting) -> None:
+        """Check that a new leader's vote for itself is durable.
+
+        That vote was part of its majority. If a crash erased it, the node could vote again.
+        """
+        self._reveal(term, here)
+        if self._durable_votes.get(term) != self._node:
+            self._report(
+                Invariant.DURABLE_FIRST,
+                f"{self._node} became leader of term {term} before its own vote in that term"
+                " was durable",
+                self._durable_seen,
+                here,
+            )
+
+    def record_persist(self, event: Persisted, here: Sighting) -> None:
+        if event.term == self._durable_term and event.vote == self._durable_vote:
+            self._durable_seen = here
+            return
+        if event.term < self._durable_term:
+            self._report(
+                Invariant.TERMS,
+                f"{self._node} persisted term {event.term} after term {self._durable_term}",
+                self._durable_seen,
+                here,
+            )
+        elif event.term == self._durable_term and event.vote is None:
+            self._report(
+                Invariant.ONE_VOTE,
+                f"{self._node} deleted its vote for {self._durable_vote} in term {event.term} from"
+                " its disk",
+                self._durable_seen,
+                here,
+            )
+        elif event.vote is not None and event.term not in self._votes:
+            self._report(
+                Invariant.DURABLE_FIRST,
+                f"{self._node} persisted a vote for {event.vote} in term {event.term}, although it"
+                " had not voted in that term",
+                self._durable_seen,
+                here,
+            )
+        if event.term > self.term:
+            self.term, self._term_seen = event.term, here
+        self._make_durable(event.term, event.vote, here)
+
+    def record_sent_vote(self, event: VoteTold, here: Sighting) -> None:
+        self._reveal(event.term, here)
+        self._settle(event.term, event.candidate, here)
+        if self._durable_votes.get(event.term) != event.candidate:
+            self._report(
+                Invariant.DURABLE_FIRST,
+                f"{self._node} told {event.candidate} of its vote in term {event.term} before"
+                " that vote was durable",
+                self._durable_seen,
+                here,
+            )
+
+    def record_sent_term(self, term: int, here: Sighting) -> None:
+        """Check that the node persisted ``term`` before sending a message with that term."""
+        self._reveal(term, here)
+        if term > self._durable_term:
+            self._report(
+                Invariant.DURABLE_FIRST,
+                f"{self._node} announced term {term} to others while only term"
+                f" {self._durable_term} was durable",
+                self._durable_seen,
+                here,
+            )
+
+    def _check_recovered(self, event: Booted, here: Sighting) -> None:
+        known = self._votes.get(event.term)
+        if event.term < max(self._durable_term, self._sent_term):
+            durable = self._durable_term >= self._sent_term
+            was = (
+                f"it had {'persisted' if durable else 'told others of'} term"
+                f" {max(self._durable_term, self._sent_term)}"
+            )
+            self._report(
+                Invariant.TERMS,
+                f"{self._node} restarted in term {event.term} although {was}"
+                if event.term or event.last_index
+                else f"{self._node} restarted with an empty disk and took part as if it were new,"
+                f" although {was}",
+                self._durable_seen if durable else self._sent_seen,
+                here,
+            )
+        elif event.term > self.term:
+            self._report(
+                Invariant.RECOVERY,
+                f"{self._node} restarted in term {event.term}, beyond the last term"
+                f" {self.term} it had entered",
+                self._term_seen,
+                here,
+            )
+        elif (
+            event.term == self._durable_term
+            and self._durable_vote is not None
+            and event.vote != self._durable_vote
+        ):
+            self._report(
+                Invariant.RECOVERY,
+                f"{self._node} restarted in term {event.term} with vote {event.vote} although"
+                f" its vote for {self._durable_vote} was durable",
+                self._durable_seen,
+                here,
+            )
+        elif event.vote is not None and (known is None or known.candidate != event.vote):
+            self._report(
+                Invariant.RECOVERY,
+                f"{self._node} restarted in term {event.term} with a vote for {event.vote}, but it"
+                f" had voted for {'nobody' if known is None else known.candidate}",
+                self._term_seen,
+                here,
+            )
+
+    def _make_durable(self, term: int, vote: str | None, here: Sighting) -> None:
+        self._durable_term, self._durable_vote, self._durable_seen = term, vote, here
+        if vote is not None:
+            self._settle(term, vote, here)
+            self._durable_votes[term] = vote
+
+    def _reveal(self, term: int, here: Sighting) -> None:
+        if term > self._sent_term:
+            self._sent_term, self._sent_seen = term, here
+
+    def _settle(self, term: int, candidate: str, here: Sighting) -> None:
+        """Record a vote that was persisted or sent, and so binds the node even after a restart."""
+        self._vote(term, candidate, here)
+        self._in_memory.discard(term)
+
+    def _vote(self, term: int, candidate: str, here: Sighting) -> None:
+        earlier = self._votes.setdefault(term, _Vote(candidate, here))
+        if earlier.candidate != candidate:
+            self._report(
+                Invariant.ONE_VOTE,
+                f"{self._node} voted for both {earlier.candidate} and {candidate} in term {term}",
+                earlier.sighting,
+                here,
+            )
+
+    def _report(
+        self, invariant: Invariant, explanation: str, earlier: Sighting | None, here: Sighting
+    ) -> None:
+        self._findings.report(invariant, explanation, earlier, here)

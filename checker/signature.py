@@ -1,0 +1,53 @@
+"""Signatures: what is the same in all failures that show one symptom.
+
+Campaigns group by them, known failures name them, and shrinking keeps them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_time
+
+
+class Signature(NamedTuple):
+    """A checker's name, with the ``kind`` and the ``symptom`` of one of its anomalies.
+
+    It is written "CHECKER: KIND: SYMPTOM", or "CHECKER: KIND" if the kind says it all.
+    """
+
+    checker: str
+    kind: str
+    symptom: str = ""
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, self))
+
+    @property
+    def finding(self) -> str:
+        """Return "CHECKER: KIND", which stands for all symptoms of the kind."""
+        return f"{self.checker}: {self.kind}"
+
+
+def signature_of(checker: str, anomaly: Anomaly) -> Signature:
+    return Signature(checker, anomaly.kind, anomaly.symptom)
+
+
+def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomaly]]:
+    """Return all anomalies by their signature, both in the order in which they became visible."""
+    found: dict[Signature, list[Anomaly]] = {}
+    for checker, anomaly in sorted(_anomalies(verdicts), key=lambda each: by_time(each[1])):
+        found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
+    return found
+
+
+def signatures(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
+    """Return the signatures of ``verdicts`` as texts, in the order in which they became visible."""
+    return tuple(map(str, by_signature(verdicts)))
+
+
+def _anomalies(verdicts: Mapping[str, Verdict]) -> Iterator[tuple[str, Anomaly]]:
+    for checker, verdict in verdicts.items():
+        if isinstance(verdict, Invalid):
+            yield from ((checker, anomaly) for anomaly in verdict.anomalies)

@@ -1,0 +1,94 @@
+"""Shorten and rotate dependency cycles, so that a person can follow them easily."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from hearsay.checker.consistency_models import ruled_out_by
+from hearsay.checker.transactions.cycles.classes import (
+    Step,
+    name_of,
+)
+from hearsay.checker.transactions.cycles.find import Cycle
+from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
+from hearsay.histories.txn_columns import TxnColumns
+
+_SHORTENED_MAX: Final = 100
+"""Cycles with more steps than this are not shortened, as that takes quadratic time."""
+
+
+def simplify_cycles(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
+    """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
+
+    A cycle is skipped if it shares a transaction with one already yielded for the same anomaly.
+    """
+    shown: dict[str, set[int]] = {}
+    for cycle in cycles:
+        short = simplify_cycle(cycle, columns)
+        rows = {step.src for step in short.steps}
+        if rows.isdisjoint(shown.setdefault(short.name, set())):
+            shown[short.name] |= rows
+            yield short
+
+
+def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
+    """Return ``cycle``, shortened and rotated so that it is easy to explain.
+
+    The result still violates every consistency model that the original does. It ends with an rw
+    edge (a missed write), if it has one. Its first edge is chosen by a fixed rule, so equal cycles
+    print alike.
+    """
+    if cycle.name.endswith(("-process", "-realtime")):
+        cycle = Cycle(cycle.name, _joined(cycle.steps))
+        while len(cycle.steps) <= _SHORTENED_MAX and (shorter := _shorter(cycle, columns)):
+            cycle = shorter
+    steps = cycle.steps
+
+    def rank(place: int) -> tuple[bool, bool, int]:
+        last = steps[place - 1]
+        return last.kind == RW, last.kind in (PROCESS, REALTIME), -steps[place].src
+
+    first = max(range(len(steps)), key=rank)
+    return Cycle(cycle.name, (*steps[first:], *steps[:first]))
+
+
+def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """Merge consecutive process-order edges of a cycle into single edges."""
+    joined = [steps[0]]
+    for step in steps[1:]:
+        if step.kind == joined[-1].kind == PROCESS:
+            joined[-1] = replace(joined[-1], dst=step.dst)
+        else:
+            joined.append(step)
+    return tuple(joined)
+
+
+def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
+    """Replace several edges of ``cycle`` by one shortcut; return None if no shortcut exists.
+
+    A shortcut is a single process-order or real-time edge, and skips as many edges as possible. The
+    result must still violate every consistency model that ``cycle`` does.
+    """
+    size = len(cycle.steps)
+    rows = [step.src for step in cycle.steps]
+    process, invoked, completed = (
+        each[rows].tolist() for each in (columns.process, columns.invoked, columns.completed)
+    )
+    ruled_out = frozenset(ruled_out_by([cycle.name]))
+    for left_out in range(size - 2, 0, -1):
+        for begin in range(size):
+            end = (begin + left_out + 1) % size
+            if process[begin] == process[end] and rows[begin] < rows[end]:
+                kind = PROCESS
+            elif cycle.name.endswith("-realtime") and completed[begin] < invoked[end]:
+                kind = REALTIME
+            else:
+                continue
+            rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - left_out - 1]
+            steps = (Step(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
+            name = name_of(steps)
+            if ruled_out <= frozenset(ruled_out_by([name])):
+                return Cycle(name, steps)
+    return None

@@ -1,0 +1,46 @@
+"""Add the two orders that clients can observe to a graph: process order and real-time order."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hearsay.checker.transactions.cycles.graph import Graph
+from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.inference.base import Inferred, made_dense, steps_of
+
+
+def with_client_orders(inferred: Inferred) -> Graph:
+    """Return the graph with process and realtime edges between committed transactions.
+
+    This adds at most one process edge and three real-time edges per transaction. If one transaction
+    ends exactly when another begins, they are not ordered in real time, but they are still ordered
+    if they belong to the same process.
+    """
+    columns, graph, committed = inferred.columns, inferred.graph, inferred.committed
+    run = engine(steps_of(columns))
+    txns = graph.txns
+    capacity = len(graph.src) + 4 * txns
+    src, dst, key = (np.empty(capacity, dtype=np.int32) for _ in range(3))
+    kind = np.empty(capacity, dtype=np.uint8)
+    edges = len(graph.src)
+    for whole, part in ((src, graph.src), (dst, graph.dst), (kind, graph.kind), (key, graph.key)):
+        whole[:edges] = part
+    both = made_dense(np.concatenate((columns.process, columns.session)))
+    process, session = np.split(both, 2)
+    latest = np.full(int(both.max(initial=0)) + 1, -1, dtype=np.int64)
+    edges = run.link_processes(process, session, committed, latest, edges, src, dst, kind, key)
+    edges, nodes = run.link_realtime(
+        columns.invoked,
+        columns.completed,
+        np.argsort(columns.completed, kind="stable"),
+        committed,
+        graph.nodes,
+        edges,
+        src,
+        dst,
+        kind,
+        key,
+    )
+    return Graph(
+        txns=txns, nodes=nodes, src=src[:edges], dst=dst[:edges], kind=kind[:edges], key=key[:edges]
+    )

@@ -1,0 +1,130 @@
+"""Keep the guesses of a search, and learn from each conflict which of them exclude each other.
+
+This is conflict-driven clause learning (Marques-Silva & Sakallah 1999), with two watched literals
+in each clause (Moskewicz et al. 2001). A *literal* is a number that stands for a statement, and
+``literal ^ 1`` is its negation. A *clause* is a list of literals of which at least one must hold.
+What the statements mean is known only to the caller, which finds their conflicts (a *theory*).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeAlias
+
+Clause: TypeAlias = list[int]
+
+
+class Clauses:
+    """The literals that are guessed or implied at present, and the clauses learned so far.
+
+    The *level* of a literal is the number of guesses that were in force when it came to hold.
+
+    Attributes:
+        holds: True for each literal that is guessed or implied.
+        conflicts: The number of conflicts so far.
+        size: The number of literals, plus the total length of the clauses.
+    """
+
+    def __init__(self) -> None:
+        self.holds: list[bool] = []
+        self.conflicts = 0
+        self.size = 0
+        self._trail: list[int] = []
+        self._guessed_at: list[int] = []
+        self._propagated = 0
+        self._level: dict[int, int] = {}
+        self._reason: dict[int, Clause] = {}
+        # The first two literals of a clause watch it: it implies nothing until one becomes false.
+        self._watched: list[list[Clause]] = []
+
+    def new_literal(self) -> int:
+        """Return a literal for a new statement."""
+        self.holds += [False, False]
+        self._watched += [[], []]
+        self.size += 2
+        return len(self.holds) - 2
+
+    def guess(self, literal: int) -> None:
+        """Assume a literal, of which neither itself nor its negation holds yet."""
+        self._guessed_at.append(len(self._trail))
+        self._assign(literal, [])
+
+    def propagate(self, impose: Callable[[int], list[int]]) -> Clause:
+        """Find the consequences of what holds; return a clause that they violate, or else ``[]``.
+
+        Args:
+            impose: Is told each literal that comes to hold. It returns ``[]``, or else literals
+                that hold and cannot all be true, the given one among them.
+        """
+        while self._propagated < len(self._trail):
+            literal = self._trail[self._propagated]
+            self._propagated += 1
+            if conflict := [each ^ 1 for each in impose(literal)] or self._falsify(literal ^ 1):
+                return conflict
+        return []
+
+    def learn(self, conflict: Clause) -> bool:
+        """Learn from a violated clause, and take back guesses until the lesson implies a literal.
+
+        Return False if the conflict rests on no guess, so that there is no solution.
+        """
+        self.conflicts += 1
+        if not self._guessed_at:
+            return False
+        clause = self._lesson(conflict)
+        level = self._level[clause[1] ^ 1] if len(clause) > 1 else 0
+        self._propagated = self._guessed_at[level]
+        for literal in self._trail[self._propagated :]:
+            self.holds[literal] = False
+        del self._trail[self._propagated :], self._guessed_at[level:]
+        for literal in clause[:2]:
+            self._watched[literal].append(clause)
+        self.size += len(clause)
+        self._assign(clause[0], clause)
+        return True
+
+    def _assign(self, literal: int, reason: Clause) -> None:
+        self.holds[literal] = True
+        self._level[literal] = len(self._guessed_at)
+        self._reason[literal] = reason
+        self._trail.append(literal)
+
+    def _falsify(self, literal: int) -> Clause:
+        """Visit the clauses that a false literal watches; return a violated one, or else ``[]``."""
+        holds = self.holds
+        clauses = self._watched[literal]
+        self._watched[literal] = []
+        conflict: Clause = []
+        for clause in clauses:
+            if clause[0] == literal:
+                clause[0], clause[1] = clause[1], literal
+            if not conflict and not holds[clause[0]]:
+                free = next((at for at in range(2, len(clause)) if not holds[clause[at] ^ 1]), 0)
+                if free:
+                    clause[1], clause[free] = clause[free], literal
+                elif holds[clause[0] ^ 1]:
+                    conflict = clause
+                else:
+                    self._assign(clause[0], clause)
+            self._watched[clause[1]].append(clause)
+        return conflict
+
+    def _lesson(self, conflict: Clause) -> Clause:
+        """Replace literals by their reasons until only one is of the latest level.
+
+        That one (the *first unique implication point*) comes first, the others by falling level.
+        """
+        latest: set[int] = set()
+        earlier: set[int] = set()
+        backwards = reversed(self._trail)
+        causes = [each ^ 1 for each in conflict]
+        while True:
+            for cause in causes:
+                if level := self._level[cause]:
+                    (latest if level == len(self._guessed_at) else earlier).add(cause)
+            last = next(each for each in backwards if each in latest)
+            latest.remove(last)
+            if not latest:
+                by_level = sorted(earlier, key=lambda each: (-self._level[each], each))
+                return [each ^ 1 for each in (last, *by_level)]
+            causes = [each ^ 1 for each in self._reason[last] if each != last]

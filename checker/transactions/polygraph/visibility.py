@@ -1,0 +1,153 @@
+"""Decide read atomic and causal consistency: did a transaction miss a write that it knew of?
+
+A transaction knows of the transactions whose writes it read. Under causal consistency it also
+knows of everything that those knew of. If sessions count, it also knows of the earlier
+transactions of its process.
+
+Example: transactions 0 and 1 both write x and y; transaction 2 reads x from 0 and y from 1, so it
+knows of both. It saw the x of transaction 0, which must therefore have overwritten the x of
+transaction 1. Likewise, transaction 1 must have overwritten the y of transaction 0. No order of
+the two fits both.
+
+Sources: Biswas & Enea 2019; without an order of all writes, Bouajjani et al. 2017; with a clock
+for each transaction, Liu et al. 2024 (Plume) and Møldrup & Pavlogiannis 2025 (AWDIT).
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import numpy as np
+
+from hearsay.checker.base import Budget
+from hearsay.checker.transactions.cycles.graph import Graph, adjacency
+from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.kernels import PROCESS, WR
+from hearsay.checker.transactions.polygraph.deduction import sorted_forward
+from hearsay.checker.transactions.polygraph.knowledge import (
+    Bits,
+    Pairs,
+    VectorClocks,
+    chains_of,
+    overwritten_at_once,
+)
+from hearsay.checker.transactions.polygraph.problem import (
+    Polygraph,
+)
+from hearsay.checker.transactions.polygraph.solve import Solution
+
+CHAINED_FROM: Final = 32
+"""Vector clocks are used if the clients ran at least this many transactions each, on average.
+
+A clock takes 32 bits per client, and the alternative (``Bits``) one bit per transaction.
+"""
+
+
+def knows_no_better(
+    polygraph: Polygraph,
+    graph: Graph,
+    inferred: Inferred,
+    budget: Budget,
+    *,
+    causal: bool,
+    sessions: bool,
+    converges: bool,
+    lists: bool,
+) -> Solution:
+    """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
+
+    A transaction *knows of* another if it must see the other's writes. Suppose that A and B both
+    wrote x, and a reader knew of A but saw B's x. That is correct only if B wrote x after A. If
+    ``converges`` is true, one order must satisfy all such constraints and the edges of
+    ``polygraph``. If it is false, the read is wrong only if A knew of B, so that B's x is certainly
+    the older one.
+
+    Args:
+        polygraph: The reads, writes and known order; it must have been built without rw edges.
+        graph: The dependencies; only the process and wr edges are used.
+        inferred: The history; only the processes and times of its transactions are used.
+        budget: Limits the time; at the deadline the result is ``TOO_LONG``.
+        causal: True if "knows of" is transitive.
+        sessions: True if a transaction knows of the earlier ones of its process.
+        converges: True if all processes must agree on one order of the writes.
+        lists: True if reads return lists.
+
+    Cost: O(n log n), times the number of clients if ``causal``. If vector clocks cannot decide, the
+    check computes one bit for each pair of transactions.
+    """
+    accesses = polygraph.accesses
+    read = np.repeat(accesses.writer, np.diff(accesses.reader_from)), accesses.reader
+    run = engine(16 * (accesses.txns + len(accesses.reader)))
+    if not causal:
+        processes = inferred.columns.process if sessions else None
+        return _fit(polygraph, [overwritten_at_once(accesses, processes, run)], run)
+    if lists:  # A read after the reader's own append also shows whose appends came before.
+        read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
+    chains = chains_of(inferred, run)
+    process = (graph.kind == PROCESS) & sessions
+    followers = graph.dst[process]
+    # A session that branches at a time-out does not fit into one chain.
+    branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
+    if not branches and chains.count and chains.count * CHAINED_FROM <= accesses.txns:
+        # Suppose first that each transaction knew of all earlier ones of its client. A history
+        # that passes this stricter check also passes the exact one.
+        later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
+        client = chains.previous[later], later
+        clocks = VectorClocks(accesses, chains, *_joined([read, client]), run)
+        answer = _judged(clocks, polygraph, [client], budget, run, converges=converges)
+        if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
+            return answer
+    src, dst = _joined([read, (graph.src[process], followers)])
+    run = engine(len(src) * (8 + accesses.txns // 64))
+    bits = Bits(accesses, src, dst, run)
+    return _judged(bits, polygraph, [], budget, run, converges=converges)
+
+
+def _judged(
+    known: Bits | VectorClocks,
+    polygraph: Polygraph,
+    assumed: list[Pairs],
+    budget: Budget,
+    run: Any,
+    *,
+    converges: bool,
+) -> Solution:
+    """Decide whether the writes can be ordered so that no transaction read a stale value.
+
+    A value is stale if the reader's causal past, given by ``known``, has a later write to the key.
+    If ``converges`` is true, all processes must share one order, which must also put A before B for
+    each pair of transactions (A, B) in ``assumed``. Return ``TOO_LONG`` if time runs out.
+    """
+    if known.sequence is None:
+        return Solution.NO_ORDER
+    found = []
+    for first, table in known.blocks():
+        found.append(known.overwritten(first, table))
+        if budget.deadline():
+            return Solution.TOO_LONG
+    if converges:
+        return _fit(polygraph, [*assumed, *found], run)
+    one, other = _joined(found)
+    # The last transaction stands for the initial state, so no write can come before it.
+    if (other == polygraph.accesses.txns - 1).any():
+        return Solution.NO_ORDER
+    for first, table in known.blocks():
+        if known.has(other, one, first, table):
+            return Solution.NO_ORDER
+        if budget.deadline():
+            return Solution.TOO_LONG
+    return Solution.ORDER
+
+
+def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Solution:
+    """Return ``NO_ORDER`` if ``polygraph`` plus the edges ``pairs`` has a cycle, else ``ORDER``."""
+    src, dst = _joined([(polygraph.src, polygraph.dst), *pairs])
+    out = adjacency(polygraph.nodes, src, run)
+    fits = sorted_forward(polygraph.nodes, out, dst, run) is not None
+    return Solution.ORDER if fits else Solution.NO_ORDER
+
+
+def _joined(pairs: list[Pairs]) -> Pairs:
+    src, dst = (np.concatenate([pair[side] for pair in pairs]) for side in (0, 1))
+    return src, dst

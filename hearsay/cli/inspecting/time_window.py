@@ -1,0 +1,62 @@
+"""Find the time window that ``--around`` selects, near an operation or the run's failure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.errors import BadOption
+from hearsay.base.names import MS
+from hearsay.checker.verdict import Invalid
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op
+from hearsay.report.data import span_of
+from hearsay.runs.store import RunDirectory
+
+FAILURE: Final = "failure"
+AROUND_FAILURE: Final = (
+    "'--around failure' adds other keys, failed calls and all traces; '--from 0' shows everything."
+)
+"""The note below what a failed run shows by default."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """A time window of a run, in nanoseconds, and the indices of the operations to highlight."""
+
+    begin: float
+    end: float
+    ops: frozenset[int]
+
+    def shows(self, op: Op) -> bool:
+        """Return whether ``op`` is highlighted, or overlaps this time window."""
+        ended = op.invoked if op.completed == FOREVER else op.completed
+        return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
+
+
+def part_around(around: str, within_ms: float, run: RunDirectory | None, history: History) -> Part:
+    """Return the window that the ``--around`` value selects, widened by ``within_ms`` each way.
+
+    Raises:
+        BadInput: There is no such operation or no failure; the message names the option.
+    """
+    if around.isdecimal():
+        if int(around) >= len(history.ops):
+            raise BadOption("--around", f"the run has no operation {around}")
+        op = history.op(int(around))
+        began = op.invoked
+        ended = op.invoked if op.completed == FOREVER else op.completed
+        return Part(
+            begin=began - within_ms * MS, end=ended + within_ms * MS, ops=frozenset({op.index})
+        )
+    if around != FAILURE:
+        problem = f"{around!r} is neither the number of an operation nor {FAILURE!r}"
+        raise BadOption("--around", problem)
+    if not isinstance(verdict := run and run.read_verdict(), Invalid):
+        problem = "no failure is known in this run; 'hearsay check' looks for one"
+        raise BadOption("--around", problem)
+    first = verdict.anomalies[0]
+    if (span := span_of(first, history)) is None:
+        raise BadOption("--around", "the time of this run's failure is not known")
+    margin = within_ms * MS
+    return Part(begin=span.began - margin, end=span.ended + margin, ops=frozenset(first.evidence))

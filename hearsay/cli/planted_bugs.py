@@ -1,0 +1,40 @@
+"""List the planted bugs, and tell the user when a run did not detect one."""
+
+from __future__ import annotations
+
+from rich.console import Console
+
+from hearsay.base.exit_codes import ExitCode
+from hearsay.checker.verdict import Valid, Verdict
+from hearsay.report.text import (
+    COLOURS,
+)
+from hearsay.runs.system_table import BUILT_IN, bugs_of
+from hearsay.runs.verdict_file import word
+
+
+def list_bugs(console: Console) -> ExitCode:
+    """Print the name of each bug, and what it does."""
+    for name, bug in bugs_of(BUILT_IN).items():
+        console.print(f"{name:20}  {bug.summary}")
+    return ExitCode.VALID
+
+
+def style_verdict(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
+    """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
+
+    A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
+    says what triggers the bug, and has the colour of an inconclusive verdict.
+    """
+    if bug is None or not isinstance(verdict, Valid):
+        return said, f"bold {COLOURS[word(verdict)]}"
+    return f"{unseen(bug)}\n{said}", COLOURS["inconclusive"]
+
+
+def unseen(bug: str, where: str = "this run") -> str:
+    """Return a message that says that a planted bug went undetected, and what triggers it.
+
+    ``where`` names the runs that missed it, such as "any of these runs".
+    """
+    needs = bugs_of(BUILT_IN)[bug].needs
+    return f"The planted bug {bug} was not detected in {where}. It needs {needs}."

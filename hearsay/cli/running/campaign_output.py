@@ -1,0 +1,175 @@
+"""Print the progress and the summary of a campaign."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from datetime import timedelta
+from itertools import chain
+from pathlib import Path
+from typing import Final, Self
+
+from rich.console import Console
+from rich.progress import (
+    BarColumn,
+    Progress,
+    TextColumn,
+)
+
+from hearsay.campaign import wording
+from hearsay.campaign.conduct import Conductor
+from hearsay.campaign.coverage import Coverage
+from hearsay.campaign.groups import signature_of
+from hearsay.campaign.records import (
+    KNOWN,
+    Ran,
+    Record,
+)
+from hearsay.campaign.sampling import SETTING
+from hearsay.campaign.summary import Ending, FailureGroup, Summary
+from hearsay.cli.inspecting.runs import warn_if_large
+from hearsay.histories.quantities import format_count
+from hearsay.report.text import COLOURS
+
+PROGRESS_S: Final = 60.0
+"""Without a terminal, a line of progress is printed after this many seconds."""
+
+
+class Screen:
+    """The progress of a campaign: a bar on a terminal, and a line a minute elsewhere.
+
+    The first failure of each group is named at once; the summary explains it.
+    """
+
+    def __init__(self, console: Console) -> None:
+        self._console = console
+        self._bar = Progress(
+            BarColumn(),
+            TextColumn("{task.description}", markup=False),
+            console=console,
+            transient=True,
+            # Workers are forked while the bar is shown, and a fork is unsafe if there are threads.
+            auto_refresh=False,
+            disable=not console.is_terminal,
+        )
+        self._task = self._bar.add_task("")
+        self._conductor: Conductor | None = None
+        self._doing = ""
+        self._done = 0
+        self._total = 0
+        self._counts: Counter[str] = Counter()
+        self._signatures: set[str] = set()
+        self._printed_at = 0.0
+
+    def show(self, conductor: Conductor, name: str, seed: int | None) -> None:
+        """Print the name and size of the campaign, and how much of it was done before."""
+        self._conductor, self._printed_at = conductor, conductor.seconds
+        before, limit = conductor.findings.ran, conductor.spec.budget.seconds
+        self._counts.update(ran.verdict for ran in before.values())
+        count = sum(not task.is_probe for task in conductor.tasks)
+        size = format_count(count, "run") if limit is None else f"up to {_clock(limit)}"
+        seeds = "" if seed is None else f", from seed {seed}"
+        goes_on = (
+            f"; {format_count(len(before), 'run')} made before the interruption" if before else ""
+        )
+        self._console.print(f"campaign {name}: {size}{seeds}{goes_on}")
+
+    def __enter__(self) -> Self:
+        self._bar.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._bar.stop()
+
+    def refresh(self) -> None:
+        """Show the progress by time, or by runs if there is no time limit."""
+        assert self._conductor is not None
+        self._conductor.check_time()
+        seconds, limit = self._conductor.seconds, self._conductor.spec.budget.seconds
+        if limit is None:
+            done, total = float(self._done), float(self._total)
+            stage = f"{_clock(seconds)}, {self._doing}, {self._done:,} of {self._total:,} done"
+        else:
+            done, total = seconds, limit
+            stage = f"{_clock(seconds)} of {_clock(limit)}, {self._doing}"
+        said = f"{stage}: {wording.counts(self._counts)}"
+        self._bar.update(self._task, description=said, completed=done, total=total, refresh=True)
+        if not self._console.is_terminal and seconds >= self._printed_at + PROGRESS_S:
+            self._printed_at = seconds - seconds % PROGRESS_S
+            self._console.print(said)
+
+    def began(self, doing: str, total: int) -> None:
+        self._doing, self._done, self._total = doing, 0, total
+
+    def saw(self, record: Record) -> None:
+        assert self._conductor is not None
+        self._done += 1
+        if not isinstance(record, Ran):
+            return
+        self._counts[record.verdict] += 1
+        is_new = record.has_failed and signature_of(record) not in self._signatures
+        if is_new and not self._conductor.is_stuck:
+            self._signatures.add(signature_of(record))
+            title = self._conductor.tasks[record.task].title
+            style = COLOURS.get(record.verdict, "magenta")
+            self._console.print(f"{_clock(record.at)} {record.verdict}: {title}", style=style)
+
+
+def _clock(seconds: float) -> str:
+    return str(timedelta(seconds=int(seconds)))
+
+
+def say_summary(console: Console, summary: Summary, store: Path) -> None:
+    """Print what a campaign has tested and found; the verdict comes last."""
+    warn_if_large(store, console)
+    for line in chain(*map(_coverage_lines, summary.coverage)):
+        console.print(line, style="dim")
+    versions = ", ".join(f"{name} {value}" for name, value in wording.versions(summary).items())
+    for title, text in {"versions": versions, **wording.tested(summary)}.items():
+        console.print(f"{title:12}{text}")
+    for known in summary.known:
+        said = f"{wording.known_failure(known)}, {wording.sightings(known)}: {known.reason}"
+        console.print(f"{'known':12}{said}")
+    for line in wording.warnings(summary):
+        console.print(line, style="yellow")
+    for group in summary.groups:
+        console.print(f"\n{group.members[0].sentence}", style="bold")
+        console.print("\n".join(_group_lines(group, store)))
+    console.print()
+    if summary.canary is not None and not summary.canary.caught:
+        console.print(wording.self_test(summary), style="yellow")
+    colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
+    console.print(wording.headline(summary), style=f"bold {colour}")
+    if summary.ending is not Ending.COMPLETE:
+        console.print(wording.ending(summary), style="yellow")
+    console.print(f"page    {store / summary.page}")
+
+
+def _coverage_lines(coverage: Coverage) -> Iterator[str]:
+    for title, values in (("covered", coverage.reached), ("not reached", coverage.not_reached)):
+        if values:
+            yield f"{title}:"
+            lines = [f"{name}: {', '.join(some)}" for name, some in values.items()]
+            settings = [line.removeprefix(SETTING) for line in lines if line.startswith(SETTING)]
+            yield from (f"    {line}" for line in lines if not line.startswith(SETTING))
+            yield from [f"    {SETTING}{'; '.join(settings)}"] if settings else ()
+    if coverage.left_out:
+        yield "never tried:"
+        yield from (f"    {', '.join(names)}: {why}" for why, names in coverage.left_out.items())
+
+
+def _group_lines(group: FailureGroup, store: Path) -> Iterator[str]:
+    """Yield the lines below a failure's headline: its proof, its files and its command."""
+    first = group.members[0]
+    yield from group.evidence
+    # Without a violation, the signature would only repeat the headline.
+    signature = f", as {group.signature}" if group.verdict == "invalid" else ""
+    yield f"seen    in {format_count(group.size, 'run')}{signature}{wording.repetitions(group)}"
+    if first.run:
+        yield f"report  {store / first.run / 'report.html'}"
+    if group.shrunk_run:
+        faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
+        yield f"shrunk  {store / group.shrunk_run / 'report.html'} (faults: {faults})"
+    if group.test:
+        yield f"test    {store / group.test}"
+    yield f"repeat  {first.command}"

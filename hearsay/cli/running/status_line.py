@@ -1,0 +1,123 @@
+"""Show the progress of a live run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, Self, assert_never
+
+from rich.console import Console
+from rich.live import Live
+from rich.progress_bar import ProgressBar
+from rich.table import Table
+from rich.text import Text
+
+from hearsay.base.names import Nanos
+from hearsay.driver.driver import Phase
+from hearsay.histories.call import Failed, Indeterminate, Ok
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    LogAlarm,
+    NodeDied,
+    Note,
+    Opened,
+    Settled,
+    Stuck,
+)
+from hearsay.histories.op import FOREVER
+from hearsay.histories.quantities import list_names
+from hearsay.runs.options import RunOptions
+
+SHOWN_PER_SECOND: Final = 4
+
+
+class StatusLine:
+    """The progress of a live run: a status line on a terminal, else a line when it begins.
+
+    Each fault and each death of a node is printed as it happens, and stays on the screen.
+    """
+
+    def __init__(self, console: Console, options: RunOptions, now: Callable[[], Nanos]) -> None:
+        """Set up the display without starting it; ``now`` returns the time of the run."""
+        self._console = console
+        self._options = options
+        self._now = now
+        self._ok = self._failed = self._unknown = 0
+        self._phase: Phase | None = None
+        self._phase_over = FOREVER
+        self._faults: dict[int, str] = {}
+        self._live = Live(
+            console=console,
+            refresh_per_second=SHOWN_PER_SECOND,
+            transient=True,
+            get_renderable=self._line,
+        )
+
+    def __enter__(self) -> Self:
+        if self._console.is_terminal:
+            self._live.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._live.stop()
+
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
+        self._phase, self._phase_over = phase, over
+        if phase is Phase.MAIN and not self._console.is_terminal:
+            self._say(self._now(), phase.value)
+
+    def _doing(self) -> str:
+        """Return the current phase in words and, except for the main phase, its remaining time."""
+        if self._phase is None:
+            return "starting the cluster"
+        if self._phase is Phase.MAIN or self._phase_over == FOREVER:
+            return self._phase.value
+        seconds = max(0, self._phase_over - self._now()) / 1e9
+        return f"{self._phase.value}, for at most {seconds:.0f} s"
+
+    def saw(self, event: Event) -> None:
+        match event:
+            case Invoked() | Opened() | Note() | Settled():
+                pass
+            case Completed() if isinstance(event.outcome, Ok):
+                self._ok += 1
+            case Completed(outcome=outcome):
+                self._failed += isinstance(outcome, Failed)
+                self._unknown += isinstance(outcome, Indeterminate)
+            case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
+                self._faults[fault] = f"{kind} {list_names(nodes)}"
+                self._say(
+                    event.time,
+                    f"{self._faults[fault]} ({detail})" if detail else self._faults[fault],
+                )
+            case FaultEnded(fault=fault, evidence=evidence):
+                ended = f"{self._faults.pop(fault, 'fault')} ended"
+                self._say(event.time, f"{ended}: {evidence}" if evidence else ended)
+            case NodeDied(node=node, status=status):
+                self._say(event.time, f"{node} died by itself: {status}", style="red")
+            case LogAlarm(node=node, line=line):
+                self._say(event.time, f"{node} logged: {line}", style="red")
+            case Stuck():
+                self._say(event.time, event.words, style="red")
+            case _:
+                assert_never(event)
+
+    def _say(self, time: Nanos, text: str, style: str = "dim") -> None:
+        self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style)
+
+    def _line(self) -> Table:
+        seconds = self._now() / 1e9
+        faults = ", ".join(self._faults.values()) if self._phase is Phase.MAIN else ""
+        line = Table.grid(padding=(0, 1))
+        line.add_row(
+            ProgressBar(total=self._options.time_s, completed=seconds, width=24),
+            f"{seconds:5.1f} s",
+            Text(f"{self._ok:,} ok", style="green"),
+            Text(f"{self._failed:,} failed", style="blue"),
+            Text(f"{self._unknown:,} unknown", style="yellow"),
+            Text(faults or self._doing(), style="magenta"),
+        )
+        return line

@@ -1,0 +1,81 @@
+"""Add to a checker's verdict what the end of the history shows: lasting loss, and unread keys."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
+from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.consistency_models import implied_by, model_named
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import KeyAssumptions
+from hearsay.checker.vacuity import VacuityChecker
+from hearsay.checker.verdict import Invalid, Valid, Verdict
+from hearsay.histories.call import Enqueue
+from hearsay.histories.history import History
+
+_ORDERS: Final[dict[Condition, WriteOrder]] = {
+    Condition.SEQUENTIAL: "session",
+    Condition.MONOTONIC_READS: "reads",
+}
+"""The conditions that do not order writes by real time."""
+
+
+def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict:
+    """Return ``verdict`` with the count of lost changes, and of keys without a final read.
+
+    The checkers of workloads count losses themselves. The general ones search for an order: they
+    call a loss something else, or accept it if their order need not respect real time.
+    """
+    match checker:
+        case VacuityChecker():
+            return verdict
+        case LinearizabilityChecker():
+            verdict = _with_lost_enqueues(with_losses(verdict, history, in_real_time=True), history)
+        case WeakerChecker(condition=condition):
+            verdict = with_losses(verdict, history, order=_ORDERS.get(condition, "real time"))
+        case TransactionChecker(models=models, assumed=assumed):
+            implied = {each for model in models for each in implied_by(model_named(model))}
+            in_real_time = "strong-snapshot-isolation" in implied
+            order = _order_of_writes(implied, assumed or KeyAssumptions())
+            verdict = with_losses(verdict, history, in_real_time=in_real_time, order=order)
+        case _:
+            pass
+    return with_unread_keys(verdict, history)
+
+
+def _with_final_order(
+    verdict: Verdict, checker: Checker, history: History, budget: Budget
+) -> Verdict:
+    """Check valid transactions again, with the order of writes that the final reads show.
+
+    That order presumes that no write was lost.  It comes last, or a loss would be called a cycle.
+    """
+    if not isinstance(verdict, Valid) or not isinstance(checker, TransactionChecker):
+        return verdict
+    if (stricter := checker.with_final_order(history)) is None:
+        return verdict
+    ordered = stricter.check(history, budget)
+    return verdict if isinstance(ordered, Valid) else ordered
+
+
+def _order_of_writes(models: set[str], assumed: KeyAssumptions) -> WriteOrder:
+    if "strong-read-uncommitted" in models or assumed.linearizable_keys:
+        return "real time"
+    if "strong-session-read-uncommitted" in models or assumed.sequential_keys:
+        return "session"
+    return "reads"
+
+
+def _with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:
+    """Count what never came out of a run's queues; a file does not say if they were drained."""
+    if not isinstance(verdict, Invalid) or verdict.loss or not history.last_reads_from:
+        return verdict
+    if not any(type(op.call) is Enqueue for op in history.ops):
+        return verdict
+    total = TotalQueueChecker().check(history, Budget())
+    return replace(verdict, loss=total.loss) if isinstance(total, Invalid) else verdict

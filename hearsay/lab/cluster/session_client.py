@@ -1,0 +1,51 @@
+"""Make the calls of a workload to a live gossip-Raft cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hearsay.histories.call import Call, Outcome
+from hearsay.lab.cluster.gateway_client import GatewayClient
+from hearsay.lab.cluster.requests import outcome_of, requests_of
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Consistency,
+)
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+
+
+class SessionClient:
+    """A client that translates calls into requests of one session, and replies into outcomes.
+
+    Read requests use the consistency levels given as ``reads``, unless the workload itself
+    asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
+    """
+
+    def __init__(
+        self,
+        session: GrpcClient,
+        workload: str,
+        reads: Sequence[Consistency],
+        gateway: GatewayClient | None = None,
+    ) -> None:
+        self._gateway = gateway
+        self._session = session
+        self._workload = workload
+        self._reads = reads
+        self.asked = ""
+
+    async def call(self, call: Call) -> Outcome:
+        if self._gateway is not None and self._gateway.has_route(call):
+            self.asked = ""
+            return await self._gateway.call(call)
+        first, *later = requests_of(call, self._workload, self._reads)
+        ending = await self._session.call(first)
+        while later and isinstance(ending, CallAnswered):
+            ending = await self._session.call(later.pop(0))
+        self.asked = self._session.asked or ""
+        return outcome_of(call, ending)
+
+    async def close(self) -> None:
+        await self._session.close()
+        if self._gateway is not None:
+            await self._gateway.close()

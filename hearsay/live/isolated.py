@@ -1,0 +1,60 @@
+"""Make a live run in the namespaces that hosts need, and watch it from outside."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from hearsay.base.names import Nanos
+from hearsay.driver.driver import Phase
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.journal import decode_event, encode_event
+from hearsay.live.executor import Watcher
+from hearsay.live.run_loop import run_in_loop
+from hearsay.system_under_test.hosts.isolation import Tell, isolated
+from hearsay.system_under_test.processes import linux
+
+Answer = TypeVar("Answer")
+
+_SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108  No file is made there.
+
+
+def run_isolated(
+    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher, directory: Path
+) -> Answer:
+    """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.
+
+    ``directory`` is that of the run.
+    """
+
+    def work(tell: Tell) -> Answer:
+        # Programs name shared memory after process IDs, which are the same in parallel runs.
+        if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
+            linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
+        return run_in_loop(live(Reporter(tell)))
+
+    return isolated(work, partial(pass_on, watcher))
+
+
+def pass_on(watcher: Watcher, news: bytes | tuple[Phase, Nanos]) -> None:
+    """Tell ``watcher`` what a ``Reporter`` has told."""
+    if isinstance(news, bytes):
+        watcher.saw(decode_event(news))
+    else:
+        watcher.enter_phase(*news)
+
+
+@dataclass(frozen=True, slots=True)
+class Reporter:
+    """A watcher that tells another process what it sees."""
+
+    tell: Tell
+
+    def saw(self, event: Event) -> None:
+        self.tell(encode_event(event))  # Not every class of a user's calls can be pickled.
+
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
+        self.tell((phase, over))

@@ -1,0 +1,108 @@
+"""Record for the report which nodes run, which one leads, and when their logs grow."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from hearsay.base.names import Nanos
+from hearsay.base.tasks import in_background
+from hearsay.base.wall_clock import pause
+from hearsay.histories.cluster.event import Note
+from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, ProxyPort, Up
+from hearsay.live.system import LiveSystem
+from hearsay.system_under_test.system import overrides
+
+LOOK_INTERVAL_S: Final = 0.005
+"""The resolution of the stamps.  A look costs the same however much the nodes have logged."""
+
+LEADER_INTERVAL_S: Final = 0.25
+
+
+class Observer:
+    """Appends what changes at the nodes of ``system`` to the file ``path``."""
+
+    def __init__(self, system: LiveSystem, path: Path, now: Callable[[], Nanos]) -> None:
+        self._system = system
+        self._path = path
+        self._now = now
+        self._running: frozenset[str] = frozenset()
+        self._sizes: dict[str, int] = {}
+        self._leader = ""
+        self._never_named_leader: bool | None = None
+        """True if the system's ``leader`` was asked, always in vain."""
+
+    @asynccontextmanager
+    async def watching_nodes(self) -> AsyncIterator[None]:
+        """Watch processes and logs; enter this before the nodes start, and leave it after them."""
+        ports = self._system.proxy_ports().items()
+        self._write(*(ProxyPort(self._now(), node, port) for port, node in ports))
+        try:
+            async with _repeating(self.look, LOOK_INTERVAL_S):
+                yield
+        finally:
+            await self.look()
+
+    @asynccontextmanager
+    async def watching_leader(self, tell: Callable[[str], None]) -> AsyncIterator[None]:
+        """Ask the system now and then which node leads, and ``tell`` each answer."""
+        async with _repeating(partial(self.ask, tell), LEADER_INTERVAL_S):
+            yield
+
+    async def look(self) -> None:
+        running = frozenset(filter(self._system.nodes.runs, self._system.names))
+        sizes = self._system.logs.sizes()
+        now = self._now()
+        self._write(
+            *(Up(now, node) for node in sorted(running - self._running)),
+            *(LogSize(now, n, size) for n, size in sizes.items() if size != self._sizes.get(n, 0)),
+            *(Down(now, node) for node in sorted(self._running - running)),
+        )
+        self._running, self._sizes = running, sizes
+
+    async def ask(self, tell: Callable[[str], None]) -> None:
+        system = self._system
+        if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
+            tell(system.polling.leader() or "")
+            return
+        tell(leader := await system.guarded.presumed_leader(system.nodes.all))
+        self._never_named_leader = not leader and self._never_named_leader is not False
+        if leader != self._leader:
+            self._leader = leader
+            self._write(Leading(self._now(), leader))
+
+    def complaints(self) -> Iterator[Note]:
+        """Say which of the system's methods never gave a useful answer."""
+        for text in self._system.polling.complaints():
+            yield Note(time=self._now(), text=text, topic="polls")
+        if self._never_named_leader:
+            yield Note(time=self._now(), text="leader() never named a node", topic="leader")
+
+    def _write(self, *observations: Observation) -> None:
+        if observations:
+            # No verdict depends on this file, and the journal reports a full disk.
+            with suppress(OSError), self._path.open("ab") as file:
+                file.write(msgspec.json.Encoder().encode_lines(observations))
+
+
+@asynccontextmanager
+async def _repeating(
+    step: Callable[[], Coroutine[Any, Any, None]], seconds: float
+) -> AsyncIterator[None]:
+    async def repeat() -> None:
+        while True:
+            await step()
+            await pause(seconds)
+
+    task = in_background(repeat())
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.wait([task])

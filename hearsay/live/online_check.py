@@ -1,0 +1,90 @@
+"""Stop a live run at its first violation (``hearsay run --stop-on-violation``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any
+
+from hearsay.base.errors import BadOption
+from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.names import Nanos
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.models.shortcuts import watching
+from hearsay.checker.verdict import Anomaly
+from hearsay.driver.driver import Phase
+from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.live.executor import Watcher
+
+STATES_MAX = 20_000
+"""The linearizability check may try at most this many states for each new answer.
+
+The limit is small because the run is blocked during the check.
+"""
+
+
+def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:
+    """Return a monitor that checks linearizability while a workload runs.
+
+    Raises:
+        BadInput: None of ``checkers`` checks linearizability.
+    """
+    for checker in checkers:
+        if isinstance(checker, LinearizabilityChecker):
+            return LinearizabilityMonitor(checker.model, Budget(states_max=STATES_MAX))
+    raise BadOption("--stop-on-violation", f"{workload} cannot be checked during the run")
+
+
+class StopOnViolation:
+    """A watcher that stops the run when a monitor finds a violation.
+
+    Attributes:
+        mistake: The mistake in a user's model that stopped the run, if one did.
+    """
+
+    def __init__(
+        self,
+        watcher: Watcher,
+        monitor: LinearizabilityMonitor[Any],
+        stop: Callable[[str], None],
+    ) -> None:
+        """Pass events on to ``watcher``; call ``stop`` with the reason at the first violation."""
+        self._watcher = watcher
+        self._monitor: LinearizabilityMonitor[Any] | None = monitor
+        self._stop = stop
+        self.mistake: UserCodeFailed | None = None
+
+    def enter_phase(self, phase: Phase, over: Nanos) -> None:
+        self._watcher.enter_phase(phase, over)
+
+    def saw(self, event: Event) -> None:
+        self._watcher.saw(event)
+        if self._monitor is None:
+            return
+        try:
+            anomaly = watching(self._monitor.model, partial(self._judge, self._monitor, event))
+        except ForeignCall:
+            # The model does not know this call.  The final check will say so; until then the run
+            # goes on without a monitor.
+            self._monitor = None
+            return
+        except UserCodeFailed as mistake:
+            self._monitor, self.mistake = None, mistake
+            self._stop(str(mistake))
+            return
+        if anomaly is not None:
+            self._monitor = None
+            self._stop(f"stopped at a violation: {anomaly.explanation}")
+
+    @staticmethod
+    def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
+        match event:
+            case Invoked(process=process, call=call, time=time):
+                return monitor.record_invocation(process, call, time)
+            case Completed(process=process, outcome=outcome, time=time):
+                return monitor.record_completion(process, outcome, time)
+            case _:
+                return None

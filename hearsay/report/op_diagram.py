@@ -1,0 +1,208 @@
+"""Lay out the drawing of a few operations: one bar for each, one row for each process.
+
+The horizontal axis shows the order of invocations and completions, which is all that matters to
+linearizability, but not the time between them.  Five calls of a millisecond each, spread over a
+minute, would otherwise be five invisible dots.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op
+from hearsay.report.wording import (
+    abridger,
+    describe_answer,
+    describe_call,
+    describe_interval,
+)
+
+OPS_MAX: Final = 40
+"""If there are more operations than this, only the last ones to complete are drawn."""
+
+LABEL_MAX: Final = 56
+CHAR_PX: Final = 7.3
+CAPTION_CHAR_PX: Final = 6.0
+STEP_PX: Final = 26.0
+PADDING_PX: Final = 10.0
+GUTTER_PX: Final = 92.0
+ROW_PX: Final = 76.0
+BAR_PX: Final = 44.0
+TOP_PX: Final = 14.0
+OPEN_END_PX: Final = 34.0
+WIDTH_MIN_PX: Final = 640.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bar:
+    """The box that shows one operation in the drawing, with the texts in and under it.
+
+    ``call`` and ``answer`` may be shortened to fit; ``full`` has both at full length.
+    """
+
+    x: float
+    y: float
+    width: float
+    process: int
+    call: str
+    answer: str
+    caption: str
+    full: str
+    css: str
+    is_open: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RowLabel:
+    y: float
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Drawing:
+    """The layout, in pixels, of a diagram that shows the operations of an anomaly as bars.
+
+    ``guides`` are the x positions of two vertical lines, at the invocation and the completion of
+    the operation whose answer is wrong. ``left_out`` counts operations that did not fit.
+    """
+
+    width: float
+    height: float
+    bars: tuple[Bar, ...]
+    rows: tuple[RowLabel, ...]
+    guides: tuple[float, ...]
+    left_out: int
+
+
+def offending_index(ops: Sequence[Op]) -> int | None:
+    """Return the index of the op with the impossible answer; ``None`` if no op completed.
+
+    ``ops`` must be a minimal non-linearizable set. The culprit is then the last op to complete:
+    linearizability is prefix-closed, so without that answer the others would be linearizable.
+    """
+    completed = [op for op in ops if op.completed != FOREVER]
+    if not completed:
+        return None
+    return max(completed, key=lambda op: (op.completed, op.index)).index
+
+
+def draw(
+    history: History,
+    evidence: Sequence[int],
+    culprit: int | None = None,
+    *,
+    is_timed: bool = True,
+    elements: Sequence[str] = (),
+) -> Drawing | None:
+    """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
+
+    ``culprit`` is the op to mark, by default the last to complete. ``is_timed`` is true if the
+    history's times are nanoseconds, and false if they are just sequence numbers.  Long
+    answers are shown around the printed ``elements``.
+    """
+    found: list[Op] = []
+    for index in set(evidence):
+        with suppress(KeyError):
+            found.append(history.op(index))
+    if not found:
+        return None
+    ops = sorted(found, key=lambda op: (op.completed, op.index))[-OPS_MAX:]
+    ops.sort(key=lambda op: op.index)
+    processes = list(dict.fromkeys(op.process for op in ops))
+    row_of = {process: row for row, process in enumerate(processes)}
+    captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
+    answers = [describe_answer(op.call, op.outcome, abridger(op, elements)) for op in ops]
+    place, right = _places(ops, list(map(_width_of, ops, answers, captions)))
+    offending = culprit if culprit in {op.index for op in ops} else offending_index(ops)
+    bars = tuple(
+        _bar(
+            op,
+            answer,
+            caption,
+            row=row_of[op.process],
+            place=place,
+            right=right,
+            offending=offending,
+        )
+        for op, answer, caption in zip(ops, answers, captions, strict=True)
+    )
+    guides = next(
+        ((place[op.invoked], place[op.completed]) for op in ops if op.index == offending), ()
+    )
+    return Drawing(
+        width=right + PADDING_PX,
+        height=TOP_PX + ROW_PX * len(processes) + PADDING_PX,
+        bars=bars,
+        rows=tuple(
+            RowLabel(TOP_PX + ROW_PX * row + BAR_PX / 2, f"process {process}")
+            for process, row in row_of.items()
+        ),
+        guides=guides,
+        left_out=len(found) - len(ops),
+    )
+
+
+def _places(ops: Sequence[Op], widths: Sequence[float]) -> tuple[Mapping[int, float], float]:
+    """Return the x position of each invocation and completion time, and the drawing's right edge.
+
+    The positions are as close together as the least ``widths`` of the bars allow.
+    """
+    instants = sorted({t for op in ops for t in (op.invoked, op.completed) if t != FOREVER})
+    place: dict[int, float] = {}
+    x = GUTTER_PX
+    for instant in instants:
+        needed = [
+            place.get(op.invoked, x) + width
+            for op, width in zip(ops, widths, strict=True)
+            if op.completed == instant
+        ]
+        x = max([x, *needed])
+        place[instant] = x
+        x += STEP_PX
+    open_ends = [
+        place[op.invoked] + width + OPEN_END_PX
+        for op, width in zip(ops, widths, strict=True)
+        if op.completed == FOREVER
+    ]
+    return place, max([x, WIDTH_MIN_PX, *open_ends])
+
+
+def _width_of(op: Op, answer: str, caption: str) -> float:
+    label = max(len(_cut(describe_call(op.call))), len(_cut(answer)))
+    return max(label * CHAR_PX + 2 * PADDING_PX, len(caption) * CAPTION_CHAR_PX)
+
+
+def _bar(
+    op: Op,
+    answer: str,
+    caption: str,
+    *,
+    row: int,
+    place: Mapping[int, float],
+    right: float,
+    offending: int | None,
+) -> Bar:
+    is_open = op.completed == FOREVER
+    x = place[op.invoked]
+    end = right if is_open else place[op.completed]
+    call = describe_call(op.call)
+    return Bar(
+        x=x,
+        y=TOP_PX + ROW_PX * row,
+        width=end - x,
+        process=op.process,
+        call=_cut(call),
+        answer=_cut(answer),
+        caption=caption,
+        full=f"{call} {answer}",
+        css="offending" if op.index == offending else "open" if is_open else "",
+        is_open=is_open,
+    )
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= LABEL_MAX else text[: LABEL_MAX - 1] + "…"

@@ -1,0 +1,56 @@
+"""Store digests of all traces when a run ends, to notice traces that change later.
+
+A trace that lost its middle or end would look like the trace of an idle or a buggy node, because
+nothing in a trace says how many events it should have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from hashlib import file_digest
+from pathlib import Path
+
+import msgspec
+
+from hearsay.base.files import read_json, writing
+from hearsay.runs.store import RunDirectory
+
+
+def seal(run: RunDirectory) -> None:
+    """Store the digests of all traces.  Call this when no node writes any more.
+
+    Raises:
+        EnvironmentFailure: A file cannot be read or written.
+    """
+    with writing(run.path):
+        digests = {node: _digest(path) for node, path in _sealed(run).items()}
+        run.seal.write_bytes(msgspec.json.encode(digests) + b"\n")
+
+
+def broken_seals(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
+    """Yield those of ``names`` whose traces have changed since the run ended.
+
+    A complete trace goes by the name of its node, a partial one by that of its file.
+
+    Compare the traces with the digests that were saved at its end.  Yield nothing if none were
+    saved, because the run was killed.
+
+    Raises:
+        BadInput: The file of digests is malformed.
+    """
+    if not run.seal.exists():
+        return
+    sealed = read_json(run.seal, dict[str, str])
+    traces = _sealed(run)
+    for name, digest in sealed.items():
+        if name in names and (name not in traces or _digest(traces[name]) != digest):
+            yield name
+
+
+def _sealed(run: RunDirectory) -> dict[str, Path]:
+    return run.traces() | {path.name: path for path in run.partial_traces().values()}
+
+
+def _digest(path: Path) -> str:
+    with path.open("rb") as file:
+        return file_digest(file, "blake2b").hexdigest()[:32]

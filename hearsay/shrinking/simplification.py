@@ -1,0 +1,155 @@
+"""Pure functions that derive simpler calls and faults, for a run of any system."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from msgspec import structs
+
+from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.damage import DamageFault
+from hearsay.nemesis.faults.disk import LosePower, SlowDisk, TearLog
+from hearsay.nemesis.faults.network import (
+    Halves,
+    Isolate,
+    LossyLinks,
+    OneWay,
+    SlowLinks,
+)
+from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.process import CrashAt, Kill
+from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.target import Named, Target
+
+
+def simpler_calls(call: StockCall) -> Iterator[StockCall]:
+    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
+    match call:
+        case CompareAndSet(key=key, replacement=value):
+            yield Write(key, value)
+        case Txn(micro=micro) if len(micro) > 1:
+            for number in reversed(range(len(micro))):
+                yield structs.replace(call, micro=(*micro[:number], *micro[number + 1 :]))
+        case _:
+            pass
+
+
+def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
+    """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
+
+    The argument ``began`` maps the index of a fault to its ``FaultBegan`` event in the journal.
+    """
+    return tuple(
+        structs.replace(step, fault=_named(step.fault, began[number])) if number in began else step
+        for number, step in enumerate(faults)
+    )
+
+
+def without_triggers(
+    faults: Sequence[Timed], began: Mapping[int, FaultBegan], start_ns: int = 0
+) -> tuple[Timed, ...]:
+    """Give each fault that an event has fired its time and its nodes; drop those that none has.
+
+    ``began`` is as for ``certain``; ``start_ns`` is the journal's time for the schedule's 0.
+    """
+    steps = [step for step in faults if step.when is None]
+    for number, event in began.items():
+        if (step := faults[number]).when is not None:
+            at_ns = Nanos(event.time - start_ns)
+            steps.append(
+                structs.replace(step, at_ns=at_ns, fault=_named(step.fault, event), when=None)
+            )
+    return tuple(sorted(steps, key=lambda step: step.at_ns))
+
+
+def _named(fault: Fault, began: FaultBegan) -> Fault:
+    if not began.nodes:
+        return fault
+    hit = Named(tuple(NodeId(node) for node in began.nodes))
+    match fault:
+        case Halves(how=how):
+            return Isolate(hit, how=how)
+        case OneWay(how=how):
+            ends = (sorted({NodeId(cut[end]) for cut in began.cuts}) for end in (0, 1))
+            return OneWay(*(Named(tuple(it)) for it in ends), how=how) if began.cuts else fault
+        case _:
+            return retarget(fault, lambda _: hit)
+
+
+def retarget(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
+    """Return the same fault with ``aim`` applied to its targets."""
+    match fault:
+        case OneWay(source=source, dest=dest):
+            return structs.replace(fault, source=aim(source), dest=aim(dest))
+        case _ if hasattr(fault, "target"):
+            aimed: Fault = structs.replace(fault, target=aim(fault.target))
+            return aimed
+        case _:
+            return fault
+
+
+def as_kill(fault: Fault) -> Kill | None:
+    """Return the kill that is a part of ``fault``, or ``None`` unless that does more than a kill.
+
+    Shrinkers try it before all other changes to a fault: a result with a power loss sends its
+    reader to look for a missing sync.
+    """
+    if isinstance(fault, LosePower | TearLog | DamageFault | ReplaceNode | CrashAt):
+        return Kill(fault.target)
+    return None
+
+
+def simpler_faults(fault: Fault) -> Iterator[Fault]:
+    """Yield faults that do a part of what ``fault`` does, or the same with rounder numbers.
+
+    The simplest comes first.  None is harsher or of another manner, as a cut is for a slow link:
+    that might cause the same symptom by another bug.  A mere kill is left to ``as_kill``.
+    """
+    match fault:
+        case LosePower(target=target, torn=torn) if torn:
+            yield LosePower(target)
+        case ReplaceNode(target=target):
+            yield RemoveNode(target)
+        case CrashAt(target=target, moment=moment, count=count, files=files):
+            if count > 1:
+                yield CrashAt(target, moment, 1, files)
+                yield CrashAt(target, moment, count // 2, files)
+            if moment is Moment.ANY:
+                yield CrashAt(target, Moment.PERSIST, 1, files)
+        case LossyLinks():
+            ways = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
+            yield from (structs.replace(fault, **{name: 0.0}) for name in ways if len(ways) > 1)
+        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
+            if jitter:
+                yield SlowLinks(target, latency)
+            yield from (SlowLinks(target, Nanos(ns), jitter) for ns in _rounder(latency, jitter))
+        case SlowDisk(target=target, latency_ns=latency):
+            yield from (SlowDisk(target, Nanos(ns)) for ns in _rounder(latency, 1))
+        case BumpClock(target=target, offset_ns=offset):
+            sign = 1 if offset > 0 else -1
+            yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
+        case SkewClock(target=target, offset_ns=offset):
+            yield BumpClock(target, offset)
+        case StrobeClock(target=target, offset_ns=offset):
+            yield BumpClock(target, offset)
+            yield SkewClock(target, offset)
+        case DriftClock(target=target, ppm=ppm) if ppm % 1_000:
+            yield DriftClock(target, round(ppm, -3))
+        case _:
+            pass
+
+
+def _rounder(time: int, least: int) -> Iterator[int]:
+    """Yield ``time`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
+
+    Skip results that are zero, less than ``least``, or equal to ``time``.
+    """
+    for unit in (SECOND, 100 * MS, 10 * MS, MS):
+        near = (time + unit // 2) // unit * unit
+        if near >= max(least, 1) and time % unit:
+            yield near

@@ -1,0 +1,68 @@
+"""Choose the failure that a shrunk run must still show, and find it in a judged run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.names import MS, Nanos
+from hearsay.base.spelling import not_one_of
+from hearsay.checker.signature import by_signature, signatures
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
+from hearsay.histories.op import FOREVER
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.verdict_file import read_verdicts
+from hearsay.shrinking.candidate import Symptom
+
+
+def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
+    """Return the verdicts of a run; raise ``BadInput`` if it has none yet."""
+    if not run.verdict.exists():
+        raise BadInput(f"{run.path}: not judged yet; to judge it: {run.command('check')}")
+    return read_verdicts(run.verdict)
+
+
+def wanted_anomalies(
+    run: RunDirectory, verdicts: Mapping[str, Verdict], anomaly: str | None
+) -> tuple[str, ...]:
+    """Return the signatures to keep: the one asked for, or all in their order.
+
+    Raises:
+        BadInput: The run shows no anomaly, or not that one.
+    """
+    found = signatures(verdicts)
+    if not found:
+        raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
+    if anomaly is not None and anomaly not in found:
+        raise BadOption("--anomaly", not_one_of(anomaly, found))
+    return found if anomaly is None else (anomaly,)
+
+
+def symptom_of(
+    anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
+) -> Symptom | None:
+    """Return when a run first showed the signature ``anomaly``; ``None`` if it did not."""
+    found = {str(name): some for name, some in by_signature(verdicts).items()}.get(anomaly)
+    if not found:
+        return None
+    first = min(found, key=lambda one: one.until or one.at or FOREVER)
+    seen = first.until or first.at or FOREVER
+    invoked = [event.time for event in events if isinstance(event, Invoked)]
+    cited = (invoked[index] for index in first.evidence if index < len(invoked))
+    since = min([first.since or seen, first.at or seen, *cited])
+    start = start_of(events)
+    began = {
+        event.fault: replace(event, time=Nanos((event.time - start) // MS * MS))
+        for event in events
+        if isinstance(event, FaultBegan)
+    }
+    return Symptom(since_ns=since - start, seen_ns=max(0, seen - start), began=began)
+
+
+def start_of(events: Sequence[Event]) -> int:
+    """Return the journal's time for the schedule's 0: in a live run, when the nodes are ready."""
+    notes = (event for event in events if isinstance(event, Note))
+    return next((note.time for note in notes if note.topic == "main-phase"), 0)

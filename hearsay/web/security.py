@@ -1,0 +1,65 @@
+"""Keep the web pages read-only and local to this machine, and forbid foreign scripts."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from starlette.datastructures import MutableHeaders
+from starlette.responses import (
+    PlainTextResponse,
+)
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from hearsay.base.own_pages import objection_to
+
+POLICY: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"
+    " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+)
+STORED_POLICY: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
+"""The Content-Security-Policy for stored HTML files: a sandbox, cut off from this site's origin."""
+
+_HEADERS: Final = {
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cross-origin-opener-policy": "same-origin",
+    "cross-origin-resource-policy": "same-origin",
+    "cache-control": "no-store",
+}
+
+
+class Guard:
+    """Middleware that refuses cross-site requests, and all methods except GET and HEAD.
+
+    It adds the security headers to every response.
+    """
+
+    def __init__(self, app: ASGIApp) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await self._app(scope, receive, send)
+            return
+
+        async def guarded(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                headers = MutableHeaders(scope=message)
+                headers.setdefault("content-security-policy", POLICY)
+                for name, value in _HEADERS.items():
+                    headers[name] = value
+            await send(message)
+
+        refusal = _refusal(scope)
+        app = self._app if refusal is None else refusal
+        await app(scope, receive, guarded)
+
+
+def _refusal(scope: Scope) -> PlainTextResponse | None:
+    objection = objection_to(scope)
+    if objection is not None:
+        status, reason = objection
+        return PlainTextResponse(reason, status)
+    if scope["method"] not in {"GET", "HEAD"}:
+        return PlainTextResponse("These pages are read-only.", 405)
+    return None

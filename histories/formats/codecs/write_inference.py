@@ -1,0 +1,160 @@
+"""Infer which value a write wrote, where a history's invocation and completion disagree."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from hearsay.histories.formats.codecs.base import (
+    in_edn,
+    repeats,
+)
+from hearsay.histories.formats.entry import Data, HistoryEntry
+
+# Work out which values the writes to registers have stored, if their completions leave doubt.
+#
+# The completion of ``write 40`` may be a receipt that no read returns, such as the revision 101. It
+# may be what reads return, such as ``[101 40]``. Or it is 101, and reads return ``[101 40]``. Each
+# of these is an *interpretation* of the whole file, and the file is invalid only if it is so in
+# all.
+
+
+class Sent(NamedTuple):
+    """A write that did not fail.
+
+    ``number`` is that of its invocation. ``answer`` is ``None`` unless the completion ``ok`` says
+    more than "done". ``ok`` is ``None`` if the outcome is unknown.
+    """
+
+    number: int
+    key: str
+    value: Data
+    answer: Data = None
+    ok: HistoryEntry | None = None
+
+    @property
+    def is_filled_in(self) -> bool:
+        """Return whether the completion only supplies what the invocation left nil."""
+        return self.ok is not None and not self.ok.returned and repeats(self.answer, self.value)
+
+
+class HeldValue(NamedTuple):
+    """A value that a register held by the time of the entry ``number``."""
+
+    number: int
+    key: str
+    value: Data
+
+
+class Interpretation(NamedTuple):
+    """What writes stored, by the number of their invocation; the others stored what they sent.
+
+    ``has_versions`` is true if the stored values hold more than was sent, such as a version.
+    """
+
+    stored: Mapping[int, Data] = {}
+    has_versions: bool = False
+
+
+def interpretations(
+    writes: Sequence[Sent], reads: Sequence[HeldValue], swapped: Sequence[HeldValue]
+) -> list[Interpretation]:
+    """Return the sensible interpretations; those that explain most of the ``reads`` come first.
+
+    ``swapped`` has the values that calls of compare-and-set may have stored.
+    """
+    filled = {w.number: w.answer for w in writes if w.answer is not None and w.is_filled_in}
+    told = [w for w in writes if w.answer is not None and w.number not in filled]
+    found: list[tuple[int, Interpretation]] = []
+
+    def add(known: dict[int, Data], fits: Callable[[Data, Data], bool], *, versions: bool) -> None:
+        stored = filled | known
+        unexplained = _guess(stored, writes, reads, swapped, fits)
+        found.append((unexplained, Interpretation(stored, versions)))
+
+    has_gaps = any(w.number in filled and w.value is not None for w in writes)
+    add({}, repeats if filled else lambda _read, _sent: False, versions=has_gaps)
+    answers = {w.number: w.answer for w in told}
+    places = dict.fromkeys(place for read in reads for place in _parts(read.value))
+    if told and places and all(_holds(w.answer, w.value) for w in told):
+        add(answers, _holds, versions=True)
+    elif not {_name(w.key, w.answer) for w in told}.isdisjoint(_name(*r[1:]) for r in reads):
+        add(answers, lambda _read, _sent: True, versions=False)
+    elif told:
+        for place in places:
+            if joined := dict(_joined(told, reads, place)):
+                add(joined, _holds, versions=True)
+    return [each for _, each in sorted(found, key=lambda pair: pair[0])]
+
+
+def are_old_values(writes: Sequence[Sent]) -> bool:
+    """Return whether most answers of ``writes`` are values that other writes have sent before."""
+    first = {_name(w.key, w.value): w.number for w in reversed(writes)}
+    are_old = [
+        first.get(_name(w.key, w.answer), w.ok.number) < w.ok.number
+        for w in writes
+        if w.ok is not None and w.answer is not None and not w.is_filled_in
+    ]
+    return 2 * sum(are_old) > len(are_old)
+
+
+def _guess(
+    stored: dict[int, Data],
+    writes: Sequence[Sent],
+    reads: Sequence[HeldValue],
+    swapped: Sequence[HeldValue],
+    fits: Callable[[Data, Data], bool],
+) -> int:
+    """Add to ``stored`` the writes of unknown outcome; return how many values stay unexplained.
+
+    Each value that is read, though no call stored it, goes to the earliest such write that fits.
+    """
+    explained = {_name(w.key, stored.get(w.number, w.value)) for w in writes}
+    explained.update(_name(each.key, each.value) for each in swapped)
+    unanswered: dict[str, list[Sent]] = {}
+    for write in writes:
+        if write.ok is None:
+            unanswered.setdefault(write.key, []).append(write)
+    unexplained = 0
+    for number, key, value in reads:
+        if _name(key, value) not in explained:
+            explained.add(_name(key, value))
+            free = (w for w in unanswered.get(key, ()) if w.number not in stored)
+            if fitting := next(
+                (w for w in free if w.number < number and fits(value, w.value)), None
+            ):
+                stored[fitting.number] = value
+            else:
+                unexplained += 1
+    return unexplained
+
+
+def _joined(
+    told: Sequence[Sent], reads: Sequence[HeldValue], place: Data
+) -> Iterator[tuple[int, Data]]:
+    """Yield each write with a read that has its value at ``place``, and its receipt elsewhere."""
+    showing: dict[Hashable, Data] = {}
+    for _, key, value in reads:
+        parts = _parts(value)
+        if place in parts:
+            sent = parts.pop(place)
+            showing.update((_name(key, [sent, part]), value) for part in parts.values())
+    for write in told:
+        for receipt in _parts(write.answer).values() or [write.answer]:
+            if (name := _name(write.key, [write.value, receipt])) in showing:
+                yield write.number, showing[name]
+
+
+def _holds(whole: Data, part: Data) -> bool:
+    return in_edn(part) in map(in_edn, _parts(whole).values())
+
+
+def _parts(value: Data) -> dict[Data, Data]:
+    """Return the parts of a list or a map by their places; a single value has none."""
+    if isinstance(value, list):
+        return dict(enumerate(value))
+    return dict(value) if isinstance(value, dict) else {}
+
+
+def _name(key: str, value: Data) -> Hashable:
+    return key, in_edn(value)

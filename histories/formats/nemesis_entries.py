@@ -1,0 +1,122 @@
+"""Read the actions of Jepsen's nemesis as faults.
+
+Jepsen writes two entries with the same function for each action of the nemesis: one when the
+action begins and one when it is done. A fault lasts from the first entry of the action that
+starts it to the second entry of the action that stops it:
+
+    :start-partition ... :start-partition ... :stop-partition ... :stop-partition
+    |<------------------------------- the fault -------------------------------->|
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.names import Nanos
+from hearsay.histories.formats.codecs.base import in_words
+from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.times import Times
+from hearsay.histories.history import FaultWindow
+
+_ENDED_BY: Final = {
+    "start": ("stop",),
+    "kill": ("start", "restart"),
+    "pause": ("resume",),
+    "bump-clock": ("reset-clock",),
+    "strobe-clock": ("reset-clock",),
+    "partition": ("heal",),
+}
+"""Maps each ``:f`` that starts a fault to those that stop it, apart from "start-X"/"stop-X"."""
+_OUR_NAMES: Final = {"start": "nemesis", "bump-clock": "clock:bump", "strobe-clock": "clock:strobe"}
+
+
+@dataclass(slots=True)
+class _Fault:
+    """A fault whose entries are still being read.
+
+    Jepsen logs a nemesis action twice: when it is invoked, and when it completes.
+
+    Attributes:
+        begun: The first entry of the nemesis action that starts the fault.
+        last_entry: The latest entry of that same action; it usually says which nodes were hit.
+        undone: The latest entry of the action that stops the fault.
+    """
+
+    begun: HistoryEntry
+    began: Nanos
+    last_entry: HistoryEntry
+    undone: HistoryEntry | None = None
+    ended: Nanos | None = None
+
+    @property
+    def lasts(self) -> bool:
+        """Return whether the fault lasts until another action ends it."""
+        return self.begun.f in _ENDED_BY or self.begun.f.startswith("start-")
+
+    def is_ended_by(self, f: str) -> bool:
+        name = self.begun.f
+        return f in _ENDED_BY.get(name, ()) or f == name.replace("start-", "stop-", 1) != name
+
+
+def faults_of(
+    nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
+) -> tuple[FaultWindow, ...]:
+    """Return the faults that the entries of a nemesis record, in the order in which they began.
+
+    Args:
+        nemesis: The entries of the nemesis, in the order of the file.
+        clients: The entries of the clients, in the order of the file. A fault's time is derived
+            from the client entry next to it, so the result is empty if there are none.
+        times: The times of the clients' entries.
+    """
+    if not clients:
+        return ()
+    faults: list[_Fault] = []
+    latest = Nanos(max(times.of))
+    before: HistoryEntry | None = None
+    for entry, now in zip(nemesis, _moments(nemesis, clients, times), strict=True):
+        latest = max(latest, now)
+        ended = [
+            fault
+            for fault in faults
+            if fault.is_ended_by(entry.f) and (fault.ended is None or fault.undone is before)
+        ]
+        before = entry
+        for fault in ended:
+            fault.undone, fault.ended = entry, now
+        if ended:
+            continue
+        same = next((one for one in faults if one.ended is None and one.begun.f == entry.f), None)
+        if same is None:
+            faults.append(_Fault(entry, now, entry))
+        else:
+            same.last_entry = entry
+            if not same.lasts:
+                same.ended = now
+    return tuple(_window(fault, latest) for fault in faults)
+
+
+def _moments(
+    nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
+) -> Iterator[Nanos]:
+    """Yield when each entry of the nemesis happened, on the same time scale as the clients'."""
+    numbers = [entry.number for entry in clients]
+    for entry in nemesis:
+        place = min(bisect_left(numbers, entry.number), len(clients) - 1)
+        yield Nanos(max(times.of[place] + times.elapsed(clients[place], entry), 0))
+
+
+def _window(fault: _Fault, latest: Nanos) -> FaultWindow:
+    value, undone = fault.last_entry.value, fault.undone
+    names = list(value) if isinstance(value, list | dict) else []
+    return FaultWindow(
+        kind=_OUR_NAMES.get(fault.begun.f, fault.begun.f.removeprefix("start-")),
+        nodes=tuple(map(str, names)) if all(isinstance(name, str) for name in names) else (),
+        detail=fault.last_entry.error or in_words(value),
+        began=fault.began,
+        ended=latest if fault.ended is None else fault.ended,
+        evidence="" if undone is None else undone.error or in_words(undone.value),
+    )

@@ -1,0 +1,37 @@
+"""The evidence that a fault took effect, or that it had none."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """The observed effect of a fault on the system.
+
+    For example, ``Evidence("failed 12 writes", effect=True)``.  A fault whose ``effect`` is false
+    does not count as tested.
+
+    Attributes:
+        words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
+        effect: True if the fault took effect on the system; ``None`` if that is unknown.
+    """
+
+    words: str = ""
+    effect: bool | None = None
+
+
+UNMET: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
+"""The ``Evidence`` for a link condition that never affected any traffic."""
+
+
+def together(parts: Iterable[Evidence]) -> Evidence:
+    """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
+    found = tuple(parts)
+    effects = [part.effect for part in found]
+    known = True in effects or (effects and None not in effects)
+    # Parts that say the same are mentioned once.
+    words = "; ".join(dict.fromkeys(part.words for part in found if part.words))
+    return Evidence(words, True in effects if known else None)

@@ -1,0 +1,141 @@
+"""Describe what happened on links, and whether a condition affected any traffic.
+
+Proxies count bytes and connections, and the switch packets and connections (see ``LinkCounts``);
+the simulated network and a router count messages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, assert_never
+
+from hearsay.histories.quantities import format_count
+from hearsay.nemesis.evidence import UNMET, Evidence
+from hearsay.nemesis.links.conditions import (
+    Condition,
+    Crowded,
+    Cut,
+    Flapping,
+    HalfOpen,
+    Lossy,
+    Refusing,
+    RpcFault,
+    RpcFaultKind,
+    Severing,
+    Slow,
+    SlowClose,
+    Splitting,
+    Throttled,
+)
+
+_SAID: Final = (
+    # The counters of the switch and of proxies:
+    ("packets_dropped", "dropped", "packet"),
+    ("packets_delayed", "delayed", "packet"),
+    ("packets_repeated", "repeated", "packet"),
+    ("datagrams_refused", "refused", "datagram"),
+    ("bytes_dropped", "dropped", "byte"),
+    ("connections_unheard", "ignored", "connection"),
+    ("bytes_delayed", "delayed", "byte"),
+    ("messages_split", "split", "message"),
+    ("messages_severed", "cut short", "message"),
+    ("ends_delayed", "delayed the closing of", "connection"),
+    ("connections_deserted", "closed one side of", "connection"),
+    ("connections_refused", "refused", "connection"),
+    ("requests_dropped", "dropped", "request"),
+    ("requests_repeated", "repeated", "request"),
+    ("requests_delayed", "delayed", "request"),
+    ("requests_overtaken", "reordered", "request"),
+    ("requests_failed", "failed", "request"),
+    ("replies_dropped", "dropped", "reply"),
+    ("replies_delayed", "delayed", "reply"),
+    ("connections_broken", "broke", "connection"),
+    ("connections_unidentified", "could not identify the sender of", "connection"),
+    # The counters of the simulated network, and of a router:
+    ("dropped", "dropped", "message"),
+    ("slowed", "slowed", "message"),
+    ("repeated", "repeated", "message"),
+    ("straggled", "delayed", "message"),
+    ("refused", "refused", "request"),
+    ("broken", "broke", "connection"),
+    ("late ends", "delayed the closing of", "connection"),
+    ("narrowed", "throttled", "message"),
+    (RpcFaultKind.DROP_REQUEST.value, "dropped", "request"),
+    ("unanswered", "dropped the reply to", "request"),
+    (RpcFaultKind.DUPLICATE.value, "repeated", "request"),
+    (RpcFaultKind.DELAY.value, "delayed", "request"),
+    (RpcFaultKind.REORDER.value, "reordered", "request"),
+    (RpcFaultKind.FAIL.value, "failed", "request"),
+)
+"""The phrases for a fault's effect, as (counter name, verb, noun): "dropped 812 messages"."""
+
+_RPC_FAULTS: Final = {
+    RpcFaultKind.DROP_REQUEST: "requests_dropped",
+    RpcFaultKind.DUPLICATE: "requests_repeated",
+    RpcFaultKind.DELAY: "requests_delayed",
+    RpcFaultKind.REORDER: "requests_overtaken",
+    RpcFaultKind.FAIL: "requests_failed",
+}
+
+
+def evidence_of(condition: Condition, since: Sequence[Mapping[str, int]]) -> Evidence:
+    """Describe the effect of ``condition``, from each link's counts since it was imposed."""
+    met = any(counts.get(name) for counts in since for name in _proofs(condition))
+    return Evidence(summary(since), effect=True) if met else UNMET
+
+
+def summary(since: Sequence[Mapping[str, int]]) -> str:
+    """Describe the counts of several links in one text: "dropped 812 bytes on 4 links"."""
+    said = [
+        f"{verb} {format_count(sum(amounts), noun)} on {format_count(len(amounts), 'link')}"
+        for name, verb, noun in _SAID
+        if (amounts := [counts[name] for counts in since if counts.get(name)])
+    ]
+    return ", ".join(said) or "nothing was dropped, delayed or broken"
+
+
+def _proofs(condition: Condition) -> tuple[str, ...]:
+    """Return the names of the counters that grow when ``condition`` affects traffic."""
+    match condition:
+        case Cut() | Flapping():
+            return "bytes_dropped", "connections_unheard", "packets_dropped", "dropped"
+        case Refusing() | Crowded():
+            return (
+                "connections_refused",
+                "connections_broken",
+                "datagrams_refused",
+                "refused",
+                "broken",
+            )
+        case Slow():
+            return "bytes_delayed", "packets_delayed", "slowed"
+        case Throttled():
+            return "bytes_delayed", "packets_delayed", "narrowed", "slowed", "dropped"
+        case HalfOpen():
+            return "connections_deserted", "dropped", "broken"
+        case SlowClose():
+            return "ends_delayed", "late ends"
+        case Splitting():
+            return ("messages_split",)
+        case Severing():
+            return ("messages_severed",)
+        case Lossy():
+            return (
+                "requests_dropped",
+                "requests_repeated",
+                "requests_delayed",
+                "packets_dropped",
+                "packets_repeated",
+                "packets_delayed",
+                "replies_dropped",
+                "replies_delayed",
+                "dropped",
+                "repeated",
+                "straggled",
+            )
+        case RpcFault(how=RpcFaultKind.DROP_REPLY):
+            return "replies_dropped", "unanswered"
+        case RpcFault(how=how):
+            return _RPC_FAULTS[how], how.value
+        case _:
+            assert_never(condition)

@@ -1,0 +1,162 @@
+"""What a running system needs of its network, and the default one: proxies on loopback."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from pathlib import Path
+from typing import Protocol
+
+from hearsay.base.names import NodeId
+from hearsay.histories.op import ProcessId
+from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.links.layer import LinkLayer
+from hearsay.nemesis.links.proxy.connection import Address
+from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.peers import Openers
+from hearsay.system_under_test.definition import nodes_by_role
+from hearsay.system_under_test.hosts.host import Host
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.system import System
+
+
+class Network(Protocol):
+    """The way in which nodes and clients reach each other.  A *service* is a name of a port."""
+
+    @property
+    def links(self) -> LinkLayer:
+        """Return the layer that carries all traffic, and imposes faults on it."""
+
+    def host(self, name: str) -> Host | None:
+        """Return the host of a node, of ``CLIENTS`` or of ``HARNESS``; ``None`` is the machine."""
+
+    def listener(self, node: str, service: str) -> Address:
+        """Return where ``node`` must listen."""
+
+    def address(self, source: str | None, target: str, service: str) -> Address:
+        """Return where ``source`` reaches ``target``; with ``None``, where everybody does."""
+
+    def plug_in(self, node: Node) -> None:
+        """Let the addresses of ``node`` lead to its host and ports, even while it is down."""
+
+    def close(self) -> None: ...
+
+
+class Proxies:
+    """A ``Network`` on the machine's loopback interface, with a proxy on every link."""
+
+    def __init__(
+        self,
+        system: System,
+        nodes: Sequence[str],
+        rng: random.Random,
+        roots: Callable[[], Mapping[str, int]],
+    ) -> None:
+        """Reserve ports and make proxies; ``roots`` maps running nodes to their first processes."""
+        with ExitStack() as opened:
+            self._ports = {
+                (node, service): opened.enter_context(closing(ReservedPort()))
+                for node in nodes
+                for service in system.ports
+            }
+            self.links = ProxyLayer(
+                nodes,
+                rng,
+                services=tuple(system.ports),
+                opener=Openers(roots),
+                has_lines=system.messages == "lines",
+            )
+            opened.callback(self.links.close)
+            self._opened = opened.pop_all()
+
+    def host(self, name: str) -> None:
+        del name
+
+    def listener(self, node: str, service: str) -> Address:
+        return LOOPBACK, int(self._ports[node, service].address.rpartition(":")[2])
+
+    def address(self, source: str | None, target: str, service: str) -> Address:
+        if source is None:
+            return self.links.shared_address(target, service)
+        return self.links.address(source, target, service)
+
+    def plug_in(self, node: Node) -> None:
+        for service, port in node.ports.items():
+            self.links.retarget(node.name, node.host, port, service)
+
+    def close(self) -> None:
+        self._opened.close()
+
+
+class NodeViews:
+    """The nodes of one run, as they see themselves and as clients see them."""
+
+    def __init__(
+        self,
+        network: Network,
+        system: System,
+        nodes: Sequence[NodeId],
+        directory: Path,
+        workload: str,
+    ) -> None:
+        self._network = network
+        self._system = system
+        self._nodes = nodes
+        self._directory = directory
+        self._workload = workload
+        self._services = tuple(system.ports)
+        self._roles = nodes_by_role(system)
+
+    def planned(self, node: NodeId) -> Node:
+        """Return ``node`` as it sees itself, with the ports that are reserved for it."""
+        listeners = {service: self._network.listener(node, service) for service in self._services}
+        members: dict[str, Mapping[str, str]] = {
+            member: {service: self._route(None, member, service) for service in self._services}
+            for member in self._nodes
+        }
+        return Node(
+            name=node,
+            host=listeners[self._services[0]][0],
+            ports={service: port for service, (_, port) in listeners.items()},
+            directory=(self._directory / node).resolve(),
+            members=members,
+            peers=self._routes(node, [peer for peer in self._nodes if peer != node]),
+            user=self._system.user if os.geteuid() == 0 else None,
+            workload=self._workload,
+            role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
+            roles=self._roles,
+        )
+
+    def of_node(self, node: Node) -> tuple[Node, ...]:
+        """Return all nodes as ``node`` sees them: the others where it reaches them."""
+        return tuple(
+            node if name == node.name else self._reached(None, self.planned(name))
+            for name in self._nodes
+        )
+
+    def of_client(self, process: ProcessId, nodes: Sequence[Node]) -> dict[str, Node]:
+        """Return ``nodes`` by name as a client sees them, perhaps with the addresses of proxies."""
+        return {
+            node.name: replace(
+                self._reached(CLIENTS, node),
+                peers=self._routes(CLIENTS, [peer for peer in self._nodes if peer != node.name]),
+                process=process,
+            )
+            for node in nodes
+        }
+
+    def _reached(self, source: str | None, node: Node) -> Node:
+        ways = {name: self._network.address(source, node.name, name) for name in self._services}
+        ports = {service: port for service, (_, port) in ways.items()}
+        return replace(node, host=ways[self._services[0]][0], ports=ports)
+
+    def _routes(self, source: str, targets: Sequence[str]) -> dict[str, str]:
+        return {target: self._route(source, target, self._services[0]) for target in targets}
+
+    def _route(self, source: str | None, target: str, service: str) -> str:
+        host, port = self._network.address(source, target, service)
+        return f"{host}:{port}"

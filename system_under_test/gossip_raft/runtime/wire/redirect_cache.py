@@ -1,0 +1,54 @@
+"""What busy clients remember of followers' answers, so as not to ask them for every call."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import structs
+
+from hearsay.base.names import MS, Nanos
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Message,
+    NotLeader,
+    ReadKeys,
+)
+
+REMEMBERED_NS: Final = Nanos(50 * MS)
+
+
+class Redirects:
+    """The latest answers in which nodes named another node as the leader.
+
+    1. Such an answer stands for ``REMEMBERED_NS``, and only for requests of the same kind: a
+       follower may answer local reads. Then one request is sent to the node again.
+    2. After any other answer, or none, all requests of that kind are sent to the node again. So a
+       node that wrongly believes that it leads is still tested.
+    """
+
+    def __init__(self) -> None:
+        self._latest: dict[tuple[str, object], tuple[int, Message]] = {}
+
+    def recall(self, request: Message, now: Nanos) -> Message | None:
+        """Return the answer that spares sending ``request``; ``None`` if it must be sent."""
+        kind = _kind(request)
+        if kind not in self._latest:
+            return None
+        until, answer = self._latest[kind]
+        if now < until:
+            return structs.replace(answer, target=request.source, request=request.request)
+        self._latest[kind] = now + REMEMBERED_NS, answer
+        return None
+
+    def record(self, request: Message, came: Message | str, now: Nanos) -> None:
+        """Note the answer to ``request``, or the reason why none came."""
+        kind = _kind(request)
+        match came:
+            case Message(body=NotLeader(leader=str())):
+                self._latest[kind] = now + REMEMBERED_NS, came
+            case _:
+                self._latest.pop(kind, None)
+
+
+def _kind(request: Message) -> tuple[str, object]:
+    body = request.body
+    return request.target, body.consistency if isinstance(body, ReadKeys) else type(body)

@@ -1,0 +1,50 @@
+"""The hooks through which fault injectors take part in each start and exit of a node."""
+
+from __future__ import annotations
+
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Sequence,
+)
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from hearsay.base.names import NodeId
+from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.processes.child import ChildProcess, Death
+
+
+@dataclass(frozen=True, slots=True)
+class Launch:
+    """More options for ``launcher``, and the descriptors that they name."""
+
+    arguments: Sequence[str] = ()
+    descriptors: Sequence[int] = ()
+
+
+class Attachment:
+    """Something that takes part in the life of every node.  By default it does nothing."""
+
+    def prepare(self, node: Node) -> None:
+        """Get ready for a node that Hearsay runs, just before its first start."""
+
+    async def rest(self, node: NodeId) -> None:
+        """Note that ``node`` is down, and that others may now touch its files."""
+
+    async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
+        """Start ``node`` by calling ``start``, or in another way.  Raises ``ProcessFailed``."""
+        del node
+        await start()
+
+    @asynccontextmanager
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+        """Surround the launch of a new process for ``node``, and add to it."""
+        del node, process
+        yield Launch()
+
+    def explains(self, death: Death) -> bool:
+        """Return whether an exit that nobody has asked for is no crash, and deal with it then."""
+        del death
+        return False

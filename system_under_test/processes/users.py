@@ -1,0 +1,59 @@
+"""Act as another user: to start a program, or to read the /proc files of that user's process.
+
+Root in a container usually lacks the capability to trace other users' processes, and so cannot
+see their open files and environment in /proc. The user who owns a process can.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import pwd
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, TypeVar
+
+Answer = TypeVar("Answer")
+
+
+def read_as_owner(process: Path, read: Callable[[Path], Answer]) -> Answer:
+    """Return ``read(process)`` for a directory in /proc; if denied, retry as its owner.
+
+    Raises:
+        OSError: Even the owner may not read it, or the process is gone.
+    """
+    try:
+        return read(process)
+    except PermissionError:
+        owner = process.stat()
+        with seeing_files_as(owner.st_uid, owner.st_gid):
+            return read(process)
+
+
+@contextmanager
+def seeing_files_as(uid: int, gid: int) -> Iterator[None]:
+    """Give the calling thread, and no other, the file permissions of this user and group.
+
+    This has no effect unless we are root.
+    """
+    libc = ctypes.CDLL(None)
+    libc.setfsgid(gid)
+    libc.setfsuid(uid)
+    try:
+        yield
+    finally:
+        libc.setfsuid(os.geteuid())
+        libc.setfsgid(os.getegid())
+
+
+def as_user(name: str | None) -> dict[str, Any]:
+    """Return the arguments with which ``subprocess`` starts a program as the user ``name``."""
+    if name is None:
+        return {}
+    user = pwd.getpwnam(name)
+    groups = os.getgrouplist(name, user.pw_gid)
+    # Our own TMPDIR may be closed to others, as it is with libpam-tmpdir.
+    own = {"HOME": user.pw_dir, "USER": name, "LOGNAME": name, "TMPDIR": ""}
+    environment = {**os.environ, **own}
+    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups, "env": environment}

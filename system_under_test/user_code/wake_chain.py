@@ -1,0 +1,51 @@
+"""Wake the threads of plain clients at little cost, although each call needs another thread.
+
+Python runs one thread at a time. Threads that are woken together only queue up for that turn, and
+must each be woken a second time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+STALL_MAX_S: Final = 0.002
+"""The longest that a client which blocks can delay the news of another's answer."""
+
+
+class WakeChain:
+    """Starts a batch of calls in a chain: each thread wakes the next *before* its own call."""
+
+    def __init__(self, collect: Callable[[], None]) -> None:
+        """``collect`` fetches the answers that threads have left without waking the event loop."""
+        self._loop = asyncio.get_running_loop()
+        self._collect = collect
+        self.waiting: Final[deque[Callable[[], None]]] = deque()
+        """Each of these wakes a thread.  While any is left, ``collect`` will soon be called."""
+        self._is_starting = False
+        self._timer: asyncio.TimerHandle | None = None
+
+    def add(self, wake: Callable[[], None]) -> None:
+        """Have ``wake`` called soon; the thread that it wakes must first call ``pass_on``."""
+        self.waiting.append(wake)
+        if not self._is_starting:
+            self._is_starting = True
+            self._loop.call_soon(self._advance)
+
+    def pass_on(self) -> None:
+        try:
+            wake = self.waiting.popleft()
+        except IndexError:
+            return
+        wake()
+
+    def _advance(self) -> None:
+        """Begin a chain, or mend a broken one; and fetch what a blocked call has left lying."""
+        self._is_starting = False
+        if self._timer is not None:
+            self._timer.cancel()
+        self.pass_on()
+        self._timer = self._loop.call_later(STALL_MAX_S, self._advance) if self.waiting else None
+        self._collect()
