@@ -15,7 +15,7 @@ from pathlib import Path
 
 import nox
 
-from hearsay.base.operating_system import cores
+from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import fresh_seed
 from hearsay.machine.kernel import TOOLS, NoSource, build_kernel
 from hearsay.runs.system_table import SYSTEMS
@@ -30,7 +30,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
-WAITING = ("-n", str(cores() * 3 // 2))
+WAITING = ("-n", str(cpu_count() * 3 // 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 COMPILE = (PYTHON, "-m", "hearsay.compile_kernels")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")

@@ -17,9 +17,9 @@ from typing import Annotated, Final
 
 import typer
 
-from hearsay.base.operating_system import cores, idle_seconds
+from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.runs.limits import seeds_of
+from hearsay.runs.limits import parse_seeds
 from tests.commands import command
 from tests.databases import record
 from tests.databases.measure import pages
@@ -55,7 +55,7 @@ def search(finding: Finding, seed: int, budget_s: int, more: str) -> tuple[Searc
             shown = (first_shown(finding.found, store, finding.under, it) for it in _runs(store))
             is_found = any(it is not None for it in shown)
         seconds = monotonic_seconds() - began
-        cpu_s = cores() * seconds - (idle_seconds() - idle)
+        cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
         process.send_signal(signal.SIGINT)
     return Search(is_found=is_found, seconds=round(seconds)), cpu_s, store
 
@@ -78,7 +78,7 @@ def main(
     print(f"{'bug':24} seed  found  wall s  CPU s  store")
     for finding in record.read().findings(names or [*BUGS]):
         results = []
-        for seed in seeds_of(seeds) if finding.campaign else ():
+        for seed in parse_seeds(seeds) if finding.campaign else ():
             result, cpu_s, store = search(finding, seed, budget, more)
             found = "yes" if result.is_found else "no"
             row = f"{finding.name:24} {seed:4}  {found:5}  {result.seconds:6}  {cpu_s:5.0f}"

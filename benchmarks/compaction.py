@@ -39,9 +39,9 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     NodeProcess,
     NodeSpec,
-    Started,
+    StartedNode,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -71,7 +71,7 @@ class Cluster:
             ],
             lambda death: sys.exit(str(death)),
         )
-        self.started: dict[NodeId, Started] = {}
+        self.started: dict[NodeId, StartedNode] = {}
 
     async def start(self) -> None:
         self.started = await self.processes.start_all()
@@ -120,7 +120,7 @@ class Cluster:
         connections = Connections(self.addresses, CLUSTER)
         try:
             message = Message("benchmark", node, RequestId(1), Term(0), (), GetStatus())
-            body = (await connections.ask(message, 5.0)).body
+            body = (await connections.request(message, 5.0)).body
         finally:
             await connections.close()
         assert isinstance(body, Status)
@@ -171,19 +171,19 @@ async def measure(directory: Path, nodes: int, entries: int, clients: int) -> No
 async def join(cluster: Cluster, node: NodeId) -> None:
     async with (
         cluster.newcomer(node) as process,
-        Administrator(cluster.addresses, CLUSTER) as admin,
+        AdminClient(cluster.addresses, CLUSTER) as admin,
     ):
         begun = time.perf_counter()
         address = (await process.start()).address
         ready = time.perf_counter() - begun
-        answer = await admin.ask(AddServer(node, address), JOIN_MAX_S)
+        answer = await admin.request(AddServer(node, address), JOIN_MAX_S)
         if not isinstance(answer, Results):
             sys.exit(f"{node} was not added: {answer}")
-        await admin.voter(node)
+        await admin.wait_for_voter(node)
         votes = time.perf_counter() - begun
         sys.stdout.write(f"{node} joins: ready in {ready:.2f} s, a voter in {votes:.2f} s\n")
         sys.stdout.flush()
-        if not isinstance(await admin.ask(RemoveServer(node), JOIN_MAX_S), Results):
+        if not isinstance(await admin.request(RemoveServer(node), JOIN_MAX_S), Results):
             sys.exit(f"{node} was not removed")
 
 

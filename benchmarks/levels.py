@@ -17,15 +17,15 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.simulated_polls import SimulatedPolling
-from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.garbage_collection import relax_gc
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
-from hearsay.lab.exploration.explorers import plan_of
-from hearsay.lab.simulated.checks import checks_of_traces
-from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.lab.simulated.checks import trace_checks
+from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 LEVELS: Final = ("clients", "status", "log", "events")
@@ -39,10 +39,10 @@ def correct(
     first: Annotated[int, typer.Option(help="Seed of the first run.")] = 0,
 ) -> None:
     """Judge correct nodes under all faults, through their statuses and logs only."""
-    collect_seldom()
+    relax_gc()
     console, checked, valid = Console(), Counter[str](), 0
     for seed in range(first, first + seeds):
-        verdict = judge(*polled(plan_of(seed, None, guided=seed % 2 == 0)))
+        verdict = judge(*polled(plan_for_mutant(seed, None, guided=seed % 2 == 0)))
         if isinstance(verdict, Valid) and verdict.scope is not None:
             valid += 1
             checked.update(verdict.scope.checked)
@@ -59,10 +59,10 @@ def correct(
 @app.command()
 def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] = 2) -> None:
     """Count the bugs that each level finds, in runs with the faults that each bug needs."""
-    collect_seldom()
+    relax_gc()
     console, found = Console(), []
     for name, mutant in CATALOGUE.items():
-        plans = (plan_of(seed, mutant, guided=True) for seed in range(runs))
+        plans = (plan_for_mutant(seed, mutant, guided=True) for seed in range(runs))
         found.append({level for plan in plans for level in levels_that_object(plan)})
         console.print(f"{name}: {', '.join(sorted(found[-1], key=LEVELS.index)) or 'missed'}")
     table = Table("level", f"bugs of {len(found)}, alone", "with the levels above")
@@ -76,7 +76,7 @@ def levels_that_object(plan: Plan) -> set[str]:
     """Simulate ``plan``, and return the levels whose evidence makes the run invalid."""
     run, polls = polled(plan)
     verdicts = run.verdicts(Budget())
-    of_traces = checks_of_traces(run.events, run.traces, plan.world, Budget())
+    of_traces = trace_checks(run.events, run.traces, plan.simulation, Budget())
     by_level: dict[str, list[Verdict | None]] = {
         "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],
         "status": [judge(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],
@@ -86,7 +86,7 @@ def levels_that_object(plan: Plan) -> set[str]:
     return {level for level in LEVELS if any(isinstance(v, Invalid) for v in by_level[level])}
 
 
-def polled(plan: Plan) -> tuple[Simulated, list[NodePoll]]:
+def polled(plan: Plan) -> tuple[SimulationResult, list[NodePoll]]:
     """Simulate ``plan``, and return the run with the polls of its nodes."""
     polling = SimulatedPolling(random.Random(plan.options.seed))
     run = simulate(plan, observe=polling.begin)
@@ -96,7 +96,7 @@ def polled(plan: Plan) -> tuple[Simulated, list[NodePoll]]:
     return run, polling.polls
 
 
-def judge(run: Simulated, polls: list[NodePoll]) -> Verdict | None:
+def judge(run: SimulationResult, polls: list[NodePoll]) -> Verdict | None:
     return check_invariants([partial(record_polls, polls, run.events)])
 
 

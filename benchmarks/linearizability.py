@@ -64,7 +64,7 @@ from hearsay.checker.linearizability.near_linear.base import PatternCounterexamp
 from hearsay.checker.linearizability.near_linear.choose import dispatch_all
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
-from hearsay.compile_kernels import compile_kernels
+from hearsay.compile_kernels import precompile
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 
@@ -183,11 +183,11 @@ def _near_linear(make: Callable[[int], Run], model: str) -> Prepare:
 
 
 def _from_lengths(ops: int) -> Prepared:
-    from hearsay.checker.linearizability.near_linear.lists import decide_placed  # noqa: PLC0415  numba
+    from hearsay.checker.linearizability.near_linear.lists import decide_from_positions  # noqa: PLC0415  numba
 
     run, place = list_lengths(ops)
     columns = run.columns()
-    return Prepared(lambda: _all_linearizable(decide_placed(Rows.of(columns), place)))
+    return Prepared(lambda: _all_linearizable(decide_from_positions(Rows.of(columns), place)))
 
 
 def _all_linearizable(answers: Sequence[Answer[PatternCounterexample]]) -> bool:
@@ -326,8 +326,8 @@ def _beside(cost: Cost) -> str:
     match cost.porcupine:
         case None:
             return ""
-        case str() as why:
-            return why
+        case str() as reason:
+            return reason
         case Timed(seconds=seconds, is_valid=is_valid):
             known = {Valid.__name__: True, Invalid.__name__: False}
             assert known.get(cost.answer, is_valid) == is_valid, "Hearsay and Porcupine disagree"
@@ -360,7 +360,7 @@ def main() -> None:
     parser.add_argument("--porcupine", action="store_true", help="measure Porcupine, too")
     chosen = parser.parse_args()
     print(f"python {sys.version.split()[0]}, numpy {np.__version__}, {os.cpu_count()} cores")
-    compile_kernels()
+    precompile()
     with TemporaryDirectory() as directory:
         program = build(Path(directory)) if chosen.porcupine else None
         if chosen.files:

@@ -112,7 +112,7 @@ def fdatasync_ns(directory: Path, times: int = 200) -> tuple[int, ...]:
 def descendants_cpu_ns() -> int:
     """Return the CPU time of all living processes that this one has started, directly or not."""
     total = 0
-    for process in tree.living(os.getpid())[1:]:
+    for process in tree.list_tree(os.getpid())[1:]:
         with contextlib.suppress(OSError):  # The process may just have ended.
             total += cpu_ns(process.pid)
     return total

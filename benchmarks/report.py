@@ -24,7 +24,7 @@ from benchmarks.measure import descendants_cpu_ns, now_ns, percentile
 from benchmarks.object_histories import Case, object_history
 from hearsay.base.names import Nanos
 from hearsay.base.wall_clock import cpu_seconds
-from hearsay.checker.raft.life import Boot, ClusterLife, Leadership, Point
+from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
@@ -105,18 +105,21 @@ def report_of(size: int) -> ReportData:
     history = _history(size)
     second = 1_000_000_000
     turn = SECONDS * second // FAULTS
-    judged = Valid(Observations(used=size, what="operations"))
+    result = Valid(Observations(used=size, what="operations"))
     return ReportData(
         run_name=f"benchmark/{size}",
         configuration={"operations": size},
         replay_command="python -m benchmarks.report",
-        verdict=judged,
-        checks=(CheckResult("none", judged),),
+        verdict=result,
+        checks=(CheckResult("none", result),),
         history=history,
-        cluster=ClusterLife(
+        cluster=ClusterTimeline(
             leaderships=tuple(
                 Leadership(
-                    node=NODES[term % 3], term=term, from_at=term * turn, until_at=(term + 1) * turn
+                    node=NODES[term % 3],
+                    term=term,
+                    since_ns=term * turn,
+                    until_ns=(term + 1) * turn,
                 )
                 for term in range(FAULTS)
             ),

@@ -22,12 +22,12 @@ from rich.table import Table
 from hearsay.base.names import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.driver.effects import Dispatch, Effect, WriteEvent
-from hearsay.histories.call import Call, Ok, Outcome, answers_with
+from hearsay.histories.call import Call, Ok, Outcome, is_valid_answer_count
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.schedule import Schedule, heal_at
-from hearsay.planning.driver_setup import driver_of
+from hearsay.planning.driver_setup import make_driver
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.generators.base import Completion, Context, Invoke
@@ -44,7 +44,7 @@ TARGET: Final = 30_000
 
 def answer(call: Call) -> Outcome:
     """Return a canned ok outcome for ``call``, in place of asking a real system."""
-    return Ok() if answers_with(call, 0) else Ok(None)
+    return Ok() if is_valid_answer_count(call, 0) else Ok(None)
 
 
 def generate(options: RunOptions, ops: int) -> None:
@@ -65,7 +65,7 @@ def generate(options: RunOptions, ops: int) -> None:
 
 def drive(options: RunOptions, ops: int, write: Callable[[Event], None]) -> None:
     """Run a driver until ``ops`` operations are done; pass each journal event to ``write``."""
-    driver = driver_of(options, workload_of(options), Schedule(steps=(heal_at(0),)))
+    driver = make_driver(options, workload_of(options), Schedule(steps=(heal_at(0),)))
     now, done = Nanos(0), 0
     _obey(driver.start(now), write)
     while done < ops:

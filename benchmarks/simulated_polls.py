@@ -9,20 +9,20 @@ from typing import Final
 from msgspec import structs
 
 from hearsay.base.names import MS, Nanos, NodeId
-from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
+from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LogEntry,
     LogPoll,
     NodePoll,
     Status,
     StatusPoll,
-    difference,
+    diff_logs,
 )
 from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, image_digest
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.types import Entry
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
-from hearsay.system_under_test.gossip_raft.simulation.life import Life
+from hearsay.system_under_test.gossip_raft.simulation.life import SimulatedProcess
 
 INTERVALS_MS: Final = (20, 100, 100, 100, 100, 100, 100, 300)
 ANSWERS_MS: Final = (0, 1, 1, 2, 5, 50)
@@ -41,8 +41,8 @@ class SimulatedPolling:
     def __init__(self, rng: random.Random) -> None:
         self.polls: list[NodePoll] = []
         self._rng = rng
-        self._doubts = Doubts()
-        self._lives: dict[NodeId, list[Life]] = {}
+        self._doubts = SuspectedViolations()
+        self._lives: dict[NodeId, list[SimulatedProcess]] = {}
         self._logs: dict[NodeId, list[LogEntry]] = {}
         self._entries: dict[int, tuple[Entry, LogEntry]] = {}
         self._digests: dict[tuple[Node, int], int] = {}
@@ -52,7 +52,7 @@ class SimulatedPolling:
         self._cluster = cluster
 
         def resume(follower: Iterator[int]) -> None:
-            cluster.scheduler.at(cluster.scheduler.now + next(follower) * MS, resume, follower)
+            cluster.scheduler.call_at(cluster.scheduler.now + next(follower) * MS, resume, follower)
 
         for node in cluster.nodes:
             resume(self._follow(cluster, node))
@@ -60,7 +60,7 @@ class SimulatedPolling:
     def await_rest(self) -> None:
         """Go on polling after the run while answers look wrong, as a live run does."""
         scheduler = self._cluster.scheduler
-        deadline = scheduler.now + RESTING_MAX_NS
+        deadline = scheduler.now + FINAL_POLLING_MAX_NS
         while self._doubts and scheduler.now < deadline:
             scheduler.run_for(max(INTERVALS_MS) * MS)
 
@@ -74,7 +74,7 @@ class SimulatedPolling:
                 yield from self._ask(cluster, name, for_log=False)
 
     def _ask(self, cluster: SimulatedCluster, name: NodeId, *, for_log: bool) -> Iterator[int]:
-        life, asked = cluster.lives[name], Nanos(cluster.scheduler.now)
+        life, requested = cluster.processes[name], Nanos(cluster.scheduler.now)
         if not _answers(life):
             return
         early = self._log(life.host.node) if for_log else self._status(life.host.node)
@@ -89,16 +89,23 @@ class SimulatedPolling:
         if isinstance(early, Status):
             stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
             status = structs.replace(self._status(life.host.node), **stale)
-            self._doubts.note(name, status)
-            poll = StatusPoll(node=name, life=len(lives), asked=asked, answered=now, status=status)
+            self._doubts.record_status(name, status)
+            poll = StatusPoll(
+                node=name, incarnation=len(lives), requested=requested, answered=now, status=status
+            )
         else:
             head = early[: self._rng.randint(0, len(early))]
             tail = [e for e in self._log(life.host.node) if not head or e.index > head[-1].index]
-            kept, added = difference(self._logs.get(name, ()), head + tail)
+            kept, added = diff_logs(self._logs.get(name, ()), head + tail)
             self._logs[name] = head + tail
-            self._doubts.note_log(name, head + tail)
+            self._doubts.record_log(name, head + tail)
             poll = LogPoll(
-                node=name, life=len(lives), asked=asked, answered=now, kept=kept, added=added
+                node=name,
+                incarnation=len(lives),
+                requested=requested,
+                answered=now,
+                kept=kept,
+                added=added,
             )
         self.polls.append(poll)
 
@@ -122,5 +129,5 @@ class SimulatedPolling:
         return [self._entries[id(entry)][1] for entry in log]
 
 
-def _answers(life: Life) -> bool:
+def _answers(life: SimulatedProcess) -> bool:
     return life.alive and not life.paused and life.host.is_running

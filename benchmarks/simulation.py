@@ -14,15 +14,15 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
-from hearsay.lab.own_faults import SIMULATED
+from hearsay.lab.own_faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
 SECONDS = 60.0
 CONCURRENCY = 10
@@ -50,7 +50,9 @@ def plan_of(nodes: int, seed: int, rate_hz: float) -> Plan:
         rate_hz=rate_hz,
     )
     return Plan(
-        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=nodes)
+        options=options,
+        schedule=plan_faults(options, SIMULATED_FAULTS),
+        simulation=ClusterOptions(nodes=nodes),
     )
 
 
@@ -78,7 +80,7 @@ def main(
         float, typer.Option(help="Operations per second of all clients together.")
     ] = RATE_HZ,
 ) -> None:
-    collect_seldom()  # The worker processes of ``hearsay simulate`` do the same.
+    relax_gc()  # The worker processes of ``hearsay simulate`` do the same.
     table = Table("nodes", "events", "ops", "simulating, s", "checking, s", "us per event")
     table.add_column("events/s")
     table.add_column("virtual s per CPU s")

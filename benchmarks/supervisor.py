@@ -23,16 +23,16 @@ from benchmarks.cluster.etcd import EtcdCluster
 from benchmarks.measure import Limit
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import FailSync, FillDisk, LosePower
+from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, PowerLoss
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.databases.etcd import Etcd
 from hearsay.system_under_test.node import Node
 
 PLANS: Final[Mapping[str, Sequence[Fault]]] = {
     "no supervisor": (),
-    "syncs trapped (disk:fail-sync)": (FailSync(All()),),
-    "syncs trapped and recorded (power)": (LosePower(All()),),
-    "syncs and writes trapped (disk:full, too)": (FailSync(All()), FillDisk(All())),
+    "syncs trapped (disk:fail-sync)": (DiskFailSync(All()),),
+    "syncs trapped and recorded (power)": (PowerLoss(All()),),
+    "syncs and writes trapped (disk:full, too)": (DiskFailSync(All()), DiskFull(All())),
 }
 OUTSTANDING: Final = (1, 16)
 

@@ -30,15 +30,15 @@ from numpy.typing import NDArray
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.garbage_collection import suspend_collection
+from hearsay.base.garbage_collection import suspend_gc
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
+from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.transactions.options import DEFAULT_MODELS
-from hearsay.compile_kernels import compile_kernels
+from hearsay.compile_kernels import precompile
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
-from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
-from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
@@ -314,7 +314,7 @@ def write_journal(path: Path, ops: Sequence[Op]) -> None:
     )
     encoder = msgspec.json.Encoder()
     with path.open("wb") as stream:
-        stream.write(encoder.encode(Opened()) + b"\n")
+        stream.write(encoder.encode(JournalHeader()) + b"\n")
         for at, begins, op in moments:
             event: Event = (
                 Invoked(time=at, op=op.index, process=op.process, call=op.call)
@@ -332,11 +332,11 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     # Warm up, so that no measurement includes loading the compiled kernels.
-    compile_kernels(("append", "wr"))
-    judge(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
+    precompile(("append", "wr"))
+    analyze(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:
-        judge(blind(10_000, 1_000), "wr", [model], Budget())
-    judge(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())
+        analyze(blind(10_000, 1_000), "wr", [model], Budget())
+    analyze(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())
     sizes = [size for size in (10_000, 100_000, 1_000_000) if size < largest] + [largest]
     for size in sizes:
         columns = synthetic(size)
@@ -347,7 +347,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         yield _timed("1 % stale reads", size, lambda c=many: _judged(c))  # type: ignore[misc]
         if size <= 100_000:
             history = History.of(ops_of(columns))
-            with suspend_collection():
+            with suspend_gc():
                 yield _timed("from a history", size, lambda h=history: str(check(h)))  # type: ignore[misc]
         if journal:
             yield from _from_disk(columns)
@@ -372,14 +372,14 @@ def measure_recorded(manifest: Path) -> Iterator[Measured]:
     Only the register histories in the folder ``isolation`` are used.
     """
     histories = [
-        (case["args"].split()[-1], case["expected"], read_history(file, REGISTERS).history)
+        (case["args"].split()[-1], case["expected"], read_history(file, REGISTER_TXNS).history)
         for case in json.loads(manifest.read_text())
         if (file := manifest.parent / case["file"]).parent.name == "isolation"
     ]
     for warm in (False, True):
         seconds: dict[str, list[float]] = {}
         for model, expected, history in histories:
-            with suspend_collection():
+            with suspend_gc():
                 before = time.process_time()
                 verdict = check(history, workload="wr", models=[model])
                 seconds.setdefault(expected, []).append(time.process_time() - before)
@@ -406,7 +406,7 @@ def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
         journal_seconds = 0.0
         for path, what in ((journal, "a journal"), (edn, "Jepsen's EDN")):
             name = f"{what} of {path.stat().st_size / 1e6:,.0f} MB"
-            with suspend_collection():
+            with suspend_gc():
                 read = _timed(f"only read {name}", len(columns.index), lambda p=path: _read(p))  # type: ignore[misc]
                 journal_seconds = journal_seconds or read.seconds
                 ratio = read.seconds / journal_seconds
@@ -415,24 +415,24 @@ def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
 
 
 def _read(path: Path) -> str:
-    return read_history(path, LISTS).format
+    return read_history(path, LIST_TXNS).format
 
 
 def _checked(path: Path) -> str:
-    return str(check(read_history(path, LISTS).history))
+    return str(check(read_history(path, LIST_TXNS).history))
 
 
 def _judged(columns: TxnColumns) -> str:
-    return _found(judge(columns, "append", DEFAULT_MODELS, Budget()))
+    return _found(analyze(columns, "append", DEFAULT_MODELS, Budget()))
 
 
 def _decided(columns: TxnColumns, model: str) -> str:
-    return judge(columns, "wr", [model], Budget()).answers[model].value
+    return analyze(columns, "wr", [model], Budget()).answers[model].value
 
 
-def _found(judgement: TransactionJudgement) -> str:
-    kinds = dict.fromkeys(finding.kind for finding in judgement.findings)
-    undecided = f"; undecided: {judgement.undecided}" if judgement.undecided else ""
+def _found(result: TransactionResult) -> str:
+    kinds = dict.fromkeys(finding.kind for finding in result.findings)
+    undecided = f"; undecided: {result.undecided}" if result.undecided else ""
     return (", ".join(kinds) or "nothing found") + undecided
 
 

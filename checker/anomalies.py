@@ -45,7 +45,7 @@ _REPLICATION: Final = {
     "committed the previous change and an entry of its own term",
 }
 
-_LIFE: Final = {
+_LIVENESS: Final = {
     "unexpected death": "a node must run until a fault or an operator ends it",
     "log alarm": "a node must not log a line that matches Logs.alarms",
     "never settles": "once every fault is healed, one node must lead and all nodes must agree",
@@ -185,7 +185,7 @@ _TRANSACTIONS: Final = {
 }
 
 _RULES: Final[Mapping[str, str]] = MappingProxyType(
-    {**_REPLICATION, **_LIFE, **_OBJECTS, **_TRANSACTIONS}
+    {**_REPLICATION, **_LIVENESS, **_OBJECTS, **_TRANSACTIONS}
 )
 
 _VARIANTS: Final = {
@@ -201,23 +201,23 @@ _LABELS: Final = {"nonlinearizable": "not linearizable"}
 class Headline:
     """The title of an anomaly.
 
-    ``said`` is a sentence about what happened; ``label`` names the broken rule or the anomaly.
+    ``summary`` is a sentence about what happened; ``label`` names the broken rule or the anomaly.
     """
 
-    said: str
+    summary: str
     label: str
 
     def __str__(self) -> str:
-        return f"{self.said} · {self.label}"
+        return f"{self.summary} · {self.label}"
 
 
 def headline_of(anomaly: Anomaly) -> Headline:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
-    said = anomaly.headline or anomaly.explanation
-    if said.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
-        said = said[:1].upper() + said[1:]
+    summary = anomaly.headline or anomaly.explanation
+    if summary.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
+        summary = summary[:1].upper() + summary[1:]
     name = name_of_kind(anomaly.kind)
-    return Headline(said, f"breaks: {name}" if anomaly.kind in _REPLICATION else name)
+    return Headline(summary, f"breaks: {name}" if anomaly.kind in _REPLICATION else name)
 
 
 def name_of_kind(kind: str) -> str:

@@ -9,12 +9,12 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
 
-def in_time(verdict: Verdict, history: History) -> Verdict:
+def with_anomaly_times(verdict: Verdict, history: History) -> Verdict:
     """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted by it."""
     if not isinstance(verdict, Invalid):
         return verdict
-    dated = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
-    return replace(verdict, anomalies=tuple(sorted(dated, key=by_time)))
+    timed = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
+    return replace(verdict, anomalies=tuple(sorted(timed, key=by_time)))
 
 
 def visible_at(anomaly: Anomaly, history: History) -> int | None:
@@ -28,9 +28,9 @@ def visible_at(anomaly: Anomaly, history: History) -> int | None:
         return anomaly.at
     count = len(history.ops)
     if anomaly.culprit is not None and anomaly.culprit < count:
-        answered = history.op(anomaly.culprit).completed
-        if answered != FOREVER:
-            return answered
+        completed = history.op(anomaly.culprit).completed
+        if completed != FOREVER:
+            return completed
     ops = [history.op(index) for index in anomaly.evidence if index < count]
-    answers = [op.completed for op in ops if op.completed != FOREVER]
-    return max(answers, default=max((op.invoked for op in ops), default=None))
+    completions = [op.completed for op in ops if op.completed != FOREVER]
+    return max(completions, default=max((op.invoked for op in ops), default=None))

@@ -19,10 +19,10 @@ RECOVERY_MIN_NS: Final = 2 * SECOND
 RECOVERY_MAX_NS: Final = 30 * SECOND
 """A node recovers from a fault until it answers a call again, but within these limits."""
 
-STRIKING_NS: Final = SECOND // 2
+FAULT_ONSET_SLACK_NS: Final = SECOND // 2
 """A fault may act this long before its beginning is confirmed."""
 
-CALM_CALLS_MIN: Final = 10
+UNDISTURBED_CALLS_MIN: Final = 10
 """Fewer calls than this say nothing about most calls."""
 
 
@@ -57,7 +57,7 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
             f"none of {len(calls.ops):,} calls of {kind!r} was answered;"
             f" most frequent reason: {reasons_of(calls)[0].text}"
         )
-    last = History(
+    final_reads = History(
         tuple(
             op
             for op in history.ops
@@ -66,31 +66,31 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
         )
     )
     cause = Cause.NOTHING_TO_CHECK
-    if last.ops and not any(isinstance(op.outcome, Ok) for op in last.ops):
+    if final_reads.ops and not any(isinstance(op.outcome, Ok) for op in final_reads.ops):
         cause = Cause.NOT_SERVING
         problems.append(
-            f"none of the {len(last.ops):,} final reads was answered, though every fault was"
-            f" healed; most frequent reason: {reasons_of(last)[0].text}"
+            f"none of the {len(final_reads.ops):,} final reads was answered, though every fault was"
+            f" healed; most frequent reason: {reasons_of(final_reads)[0].text}"
         )
     undecided = None
     if problems:
         undecided = Inconclusive(cause, "; ".join(sorted(problems)))
-    elif why := _mostly_unknown(history, events):
-        undecided = Inconclusive(Cause.FEW_ANSWERS, why)
+    elif reason := _explain_mostly_indeterminate(history, events):
+        undecided = Inconclusive(Cause.FEW_ANSWERS, reason)
     what = "kind of call" if len(answered) == 1 else "kinds of calls"
     return conclude(malformed, Observations(used=len(answered), what=what), undecided=undecided)
 
 
-def _mostly_unknown(history: History, events: Sequence[Event]) -> str:
+def _explain_mostly_indeterminate(history: History, events: Sequence[Event]) -> str:
     """Return a message if most undisturbed calls got no definite answer; else ""."""
     if not any(isinstance(op.outcome, Indeterminate) for op in history.ops):
         return ""
-    calm = _undisturbed(history, events)
+    undisturbed = _undisturbed_ops(history, events)
     # Thousands of quick final reads must not outweigh the calls that were to test the system.
-    for calls in (calm, [op for op in calm if op.invoked < history.last_reads_from]):
+    for calls in (undisturbed, [op for op in undisturbed if op.invoked < history.last_reads_from]):
         unknown = tuple(op for op in calls if isinstance(op.outcome, Indeterminate))
-        if 2 * len(unknown) > len(calls) >= CALM_CALLS_MIN:
-            which = "calls" if calls is calm else "calls before the final reads"
+        if 2 * len(unknown) > len(calls) >= UNDISTURBED_CALLS_MIN:
+            which = "calls" if calls is undisturbed else "calls before the final reads"
             return (
                 f"{len(unknown):,} of {len(calls):,} {which} got no definite answer while no fault"
                 f" was active; most frequent reason: {reasons_of(History(unknown))[0].text}"
@@ -98,27 +98,30 @@ def _mostly_unknown(history: History, events: Sequence[Event]) -> str:
     return ""
 
 
-def _undisturbed(history: History, events: Sequence[Event]) -> list[Op]:
+def _undisturbed_ops(history: History, events: Sequence[Event]) -> list[Op]:
     """Return the ended calls that overlap neither a fault nor their node's recovery from one."""
     ended = {event.op: event.time for event in events if type(event) is Completed}
     calls: dict[str, list[Op]] = {}
     for op in history.ops:
         if op.index in ended:
             calls.setdefault(op.node, []).append(op)
-    calm: list[Op] = []
-    for node, own in calls.items():
+    undisturbed: list[Op] = []
+    for node, node_ops in calls.items():
         # If the node of a call is unknown, the answer of any node ends the recovery.
-        answered = [op for op in (own if node else history.ops) if isinstance(op.outcome, Ok)]
+        answered = [op for op in (node_ops if node else history.ops) if isinstance(op.outcome, Ok)]
         faults = sorted(history.faults, key=lambda fault: -fault.began)
-        recovered = -1
-        for op in sorted(own, key=lambda op: ended[op.index]):
-            while faults and faults[-1].began - STRIKING_NS <= ended[op.index]:
-                healed = faults.pop().ended
-                at = bisect_left(answered, healed, key=lambda op: op.invoked)
-                took = (answered[at].completed if at < len(answered) else FOREVER) - healed
-                recovered = max(
-                    recovered, healed + min(max(took, RECOVERY_MIN_NS), RECOVERY_MAX_NS)
+        recovered_ns = -1
+        for op in sorted(node_ops, key=lambda op: ended[op.index]):
+            while faults and faults[-1].began - FAULT_ONSET_SLACK_NS <= ended[op.index]:
+                healed_ns = faults.pop().ended
+                index = bisect_left(answered, healed_ns, key=lambda op: op.invoked)
+                recovery_ns = (
+                    answered[index].completed if index < len(answered) else FOREVER
+                ) - healed_ns
+                recovered_ns = max(
+                    recovered_ns,
+                    healed_ns + min(max(recovery_ns, RECOVERY_MIN_NS), RECOVERY_MAX_NS),
                 )
-            if op.invoked > recovered:
-                calm.append(op)
-    return calm
+            if op.invoked > recovered_ns:
+                undisturbed.append(op)
+    return undisturbed

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from math import inf
 from typing import Final
 
-from hearsay.checker.fault_timeline import _Peace
-from hearsay.checker.raft.life import Steps, cluster_life, value_at
+from hearsay.checker.fault_timeline import FaultTimeline
+from hearsay.checker.raft.life import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import (
@@ -30,7 +30,7 @@ from hearsay.histories.cluster.trace import (
 
 SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
 
-WAITS_MIN: Final = 5
+ELECTION_TIMEOUTS_MIN: Final = 5
 """The traces must show this many election time-outs before their randomness is judged.
 
 So many random time-outs are very unlikely to all be within 1 % of each other.
@@ -38,43 +38,43 @@ So many random time-outs are very unlikely to all be within 1 % of each other.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Patience:
+class AvailabilityLimits:
     """The time that the cluster may take for each of its duties, in nanoseconds.
 
     Attributes:
-        elect: The time for an undisturbed majority to have a leader.
-        abdicate: The time for a leader that hears no other node to step down.
-        commit: The time for an undisturbed leader to commit an entry, and for all nodes that were
+        election_ns: The time for an undisturbed majority to have a leader.
+        step_down_ns: The time for a leader that hears no other node to step down.
+        commit_ns: The time for an undisturbed leader to commit an entry, and for all nodes that were
             never disturbed to learn of the commit.
     """
 
-    elect: int
-    abdicate: int
-    commit: int
+    election_ns: int
+    step_down_ns: int
+    commit_ns: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Tenure:
+class Leadership:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not record when its node died.  So a leader that died did so between ``until`` (its
-    last event) and ``gone`` (its restart).  For any other leader, ``gone`` equals ``until``.  Both
-    are infinite if the node still led when its trace ended.  ``ended`` is true if it stepped down,
+    A trace does not record when its node died.  So a leader that died did so between ``until_ns`` (its
+    last event) and ``latest_end_ns`` (its restart).  For any other leader, ``latest_end_ns`` equals ``until_ns``.  Both
+    are infinite if the node still led when its trace ended.  ``stepped_down`` is true if it stepped down,
     rather than stopped or died.
     """
 
     node: str
     term: int
-    since: int
-    until: float
-    gone: float
-    ended: bool
+    since_ns: int
+    until_ns: float
+    latest_end_ns: float
+    stepped_down: bool
 
 
 def check_availability(
     events: Iterable[Event],
     traces: Mapping[str, Sequence[NodeEvent]],
-    patience: Patience,
+    limits: AvailabilityLimits,
 ) -> Verdict:
     """Judge what the cluster did while a majority of its nodes was undisturbed and connected.
 
@@ -85,86 +85,88 @@ def check_availability(
     5. Election time-outs are random: the nodes do not all wait equally long before they campaign.
     6. A node that campaigns without a pre-vote, because the leader asked it to, is elected.
 
-    ``patience`` sets the time limits, and undisturbed periods shorter than those are not judged.
+    ``limits`` sets the time limits, and undisturbed periods shorter than those are not judged.
     Rule 2 is skipped if any fault of the run transfers the leadership.  Nothing is expected while
     faults such as lossy links or changes of the membership are active, nor after faults that leave
     lasting damage.
 
     Cost: O(n log n) in the number of events, as long as leaderships are few.
     """
-    peace = _Peace(tuple(events), tuple(sorted(traces)))
-    lives = [_Life(node, traces[node]) for node in peace.nodes]
-    leaderships = [led for life in lives for led in life.leaderships]
-    summary = cluster_life(traces, points_max=None)
+    faults = FaultTimeline(tuple(events), tuple(sorted(traces)))
+    timelines = [_NodeTimeline(node, traces[node]) for node in faults.nodes]
+    leaderships = [leader for timeline in timelines for leader in timeline.leaderships]
+    summary = cluster_timeline(traces, points_max=None)
     found = [
-        *_leaderless(peace, leaderships, patience),
-        *_needless(peace, summary.terms, leaderships, patience),
-        *_stubborn(peace, leaderships, patience),
-        *_marching(peace, lives),
-        *_unprepared(peace, lives, summary.logs, leaderships, patience),
-        *_stalled(peace, {life.node: life for life in lives}, leaderships, patience),
+        *_leaderless_periods(faults, leaderships, limits),
+        *_needless_elections(faults, summary.terms, leaderships, limits),
+        *_late_step_downs(faults, leaderships, limits),
+        *_identical_election_timeouts(faults, timelines),
+        *_failed_transfers(faults, timelines, summary.logs, leaderships, limits),
+        *_late_commits(
+            faults, {timeline.node: timeline for timeline in timelines}, leaderships, limits
+        ),
     ]
     observed = Observations(used=len(leaderships), what="leaderships")
-    calm = sum(span.calm for span in peace.spans)
-    return conclude(found, observed, f"{calm} periods judged")
+    checked = sum(span.must_serve for span in faults.periods)
+    return conclude(found, observed, f"{checked} periods judged")
 
 
-class _Life:
+class _NodeTimeline:
     """The leaderships, commit points and election attempts in one node's whole trace."""
 
     def __init__(self, node: str, events: Sequence[NodeEvent]) -> None:
         self.node = node
-        self.leaderships: list[Tenure] = []
-        self.led: list[tuple[int, int, int]] = []
+        self.leaderships: list[Leadership] = []
+        self.leader_appends: list[tuple[int, int, int]] = []
         """(time, term, index) of each entry that the node appended as a leader."""
         self.commits: list[tuple[int, int]] = []
         """(time, index) of each commit point, in the order of the trace."""
-        self.waits: list[tuple[int, int]] = []
+        self.election_timeouts: list[tuple[int, int]] = []
         """The (start, end) times of the node's waits for its election timer to fire.
 
         A wait starts when the node first boots or becomes a candidate, and ends when it begins a
         pre-vote. Interrupted waits are left out.
         """
-        self.asked: list[tuple[int, int]] = []
+        self.transfer_campaigns: list[tuple[int, int]] = []
         """(time, term) of each campaign that skipped the pre-vote, as in a leadership transfer."""
-        self._led: tuple[int, int] | None = None
-        self._lead(events)
-        self._wait(events)
+        self._leadership: tuple[int, int] | None = None
+        self._scan_leaderships(events)
+        self._scan_elections(events)
 
-    def _lead(self, events: Sequence[NodeEvent]) -> None:
+    def _scan_leaderships(self, events: Sequence[NodeEvent]) -> None:
         at = 0
         for event in events:
             match event:
                 case RoleChanged(at=at, role="leader", term=term):
-                    self._led = (term, at)
+                    self._leadership = (term, at)
                 case RoleChanged(at=at) | TermAdopted(at=at):
-                    self._end(at, ended=True)
+                    self._end_leadership(at, stepped_down=True)
                 case Booted():
-                    self._end(at, ended=False, gone=event.at)
+                    self._end_leadership(at, stepped_down=False, latest_end_ns=event.at)
                     at = event.at
                 case Stopped(at=at):
-                    self._end(at, ended=False)
-                case Appended(at=at, index=index) if self._led is not None:
-                    self.led.append((at, self._led[0], index))
+                    self._end_leadership(at, stepped_down=False)
+                case Appended(at=at, index=index) if self._leadership is not None:
+                    self.leader_appends.append((at, self._leadership[0], index))
                 case Committed(at=at, index=index) | SnapshotInstalled(at=at, index=index):
                     self.commits.append((at, index))
                 case _:
                     at = event.at
-        self._end(inf, ended=False)
+        self._end_leadership(inf, stepped_down=False)
 
-    def _wait(self, events: Sequence[NodeEvent]) -> None:
+    def _scan_elections(self, events: Sequence[NodeEvent]) -> None:
         since: int | None = None
         role = "follower"
         for event in events:
             if isinstance(event, RoleChanged):
                 if (role, event.role) == ("follower", "candidate"):
-                    self.asked.append((event.at, event.term))
+                    self.transfer_campaigns.append((event.at, event.term))
                 role = event.role
             match event:
                 case Booted(at=0) | RoleChanged(role="candidate"):
                     since = event.at
                 case RoleChanged(role="pre_candidate") if since is not None:
-                    self.waits.append((since, event.at))
+                    self.election_timeouts.append((since, event.at))
                     since = None
                 case Voted(candidate=candidate) if candidate == self.node:
                     pass
@@ -173,13 +175,22 @@ class _Life:
                 case _:
                     pass
 
-    def _end(self, at: float, *, ended: bool, gone: float | None = None) -> None:
-        if self._led is not None:
-            term, since = self._led
-            self._led = None
-            gone = at if gone is None else gone
+    def _end_leadership(
+        self, at: float, *, stepped_down: bool, latest_end_ns: float | None = None
+    ) -> None:
+        if self._leadership is not None:
+            term, since = self._leadership
+            self._leadership = None
+            latest_end_ns = at if latest_end_ns is None else latest_end_ns
             self.leaderships.append(
-                Tenure(node=self.node, term=term, since=since, until=at, gone=gone, ended=ended)
+                Leadership(
+                    node=self.node,
+                    term=term,
+                    since_ns=since,
+                    until_ns=at,
+                    latest_end_ns=latest_end_ns,
+                    stepped_down=stepped_down,
+                )
             )
 
     def committed_at(self, index: int) -> float:
@@ -191,190 +202,207 @@ class _Life:
 # --- the rules of check_availability -------------------------------------------------------
 
 
-def _leaderless(
-    peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
+def _leaderless_periods(
+    faults: FaultTimeline, leaderships: Sequence[Leadership], limits: AvailabilityLimits
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each period in which an undisturbed majority had no leader."""
-    for span in peace.spans:
-        by = span.since + patience.elect
+    for span in faults.periods:
+        deadline_ns = span.since_ns + limits.election_ns
         # A fault that begins exactly at the end of the period does not disturb it.
-        rest = (
-            peace.undisturbed_nodes(span.since, by - 1)
-            if by <= min(span.until, peace.end)
+        healthy = (
+            faults.undisturbed_nodes(span.since_ns, deadline_ns - 1)
+            if deadline_ns <= min(span.until_ns, faults.end_ns)
             else None
         )
-        if not rest:
+        if not healthy:
             continue
         # It is enough that one of these nodes led at some time in the second half of the period.
-        lately = by - patience.elect // 2
+        midpoint_ns = deadline_ns - limits.election_ns // 2
         if not any(
-            led.node in rest and led.since <= by and led.gone >= lately for led in leaderships
+            leader.node in healthy
+            and leader.since_ns <= deadline_ns
+            and leader.latest_end_ns >= midpoint_ns
+            for leader in leaderships
         ):
             yield _anomaly(
                 "no leader",
-                f"{', '.join(sorted(rest))} had no leader for {patience.elect / 1e9:.1f} s from"
-                f" {span.since / 1e9:.3f} s on, although they are a majority and no fault hit them",
-                *sorted(rest),
-                since=span.since,
-                at=by,
+                f"{', '.join(sorted(healthy))} had no leader for {limits.election_ns / 1e9:.1f} s from"
+                f" {span.since_ns / 1e9:.3f} s on, although they are a majority and no fault hit them",
+                *sorted(healthy),
+                since=span.since_ns,
+                at=deadline_ns,
             )
 
 
-def _needless(
-    peace: _Peace, terms: Steps[int], leaderships: Sequence[Tenure], patience: Patience
+def _needless_elections(
+    faults: FaultTimeline,
+    terms: SeriesByNode[int],
+    leaderships: Sequence[Leadership],
+    limits: AvailabilityLimits,
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each leader that was replaced although no fault had hit it."""
-    for led in leaderships:
-        if peace.transfers:
+    for leader in leaderships:
+        if faults.has_transfer:
             return  # Transfers are journaled only afterwards, so any step-down may be due to one.
-        if led.ended and led.node in peace.undisturbed_nodes(led.until - patience.elect, led.until):
-            begun = [
+        if leader.stepped_down and leader.node in faults.undisturbed_nodes(
+            leader.until_ns - limits.election_ns, leader.until_ns
+        ):
+            later_terms = [
                 (point.value, point.at, node)
                 for node in sorted(terms)
                 for point in terms[node]
-                if point.value > led.term and point.at <= led.until
+                if point.value > leader.term and point.at <= leader.until_ns
             ]
-            why, rival = "", led.node
-            if begun:
-                term, at, rival = min(begun)
-                why = f": {rival} had begun term {term} at {at / 1e9:.3f} s"
+            reason, rival = "", leader.node
+            if later_terms:
+                term, at, rival = min(later_terms)
+                reason = f": {rival} had begun term {term} at {at / 1e9:.3f} s"
             yield _anomaly(
                 "needless election",
-                f"{led.node}, leader of term {led.term}, was deposed at {led.until / 1e9:.3f} s,"
-                f" although it could still reach a majority{why}",
+                f"{leader.node}, leader of term {leader.term}, was deposed at {leader.until_ns / 1e9:.3f} s,"
+                f" although it could still reach a majority{reason}",
                 rival,
-                since=led.since,
-                at=int(led.until),
+                since=leader.since_ns,
+                at=int(leader.until_ns),
             )
 
 
-def _stubborn(
-    peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
+def _late_step_downs(
+    faults: FaultTimeline, leaderships: Sequence[Leadership], limits: AvailabilityLimits
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each leader that kept leading too long after it was cut off."""
-    for node, since, until in peace.isolations:
-        by = since + patience.abdicate
+    for node, since, until in faults.isolations:
+        deadline_ns = since + limits.step_down_ns
         # A paused leader cannot step down, and takes the messages that have waited for new ones.
-        for paused, began, resumed in sorted(peace.pauses):
-            if paused == node and began <= by:
-                by = max(by, resumed + patience.abdicate)
-        spans = peace.over(since, by) if by <= until else None
-        if spans is None or len(peace.nodes) == 1:
+        for paused, began, resumed in sorted(faults.pauses):
+            if paused == node and began <= deadline_ns:
+                deadline_ns = max(deadline_ns, resumed + limits.step_down_ns)
+        spans = faults.checkable_periods(since, deadline_ns) if deadline_ns <= until else None
+        if spans is None or len(faults.nodes) == 1:
             continue
-        for led in leaderships:
-            if led.node == node and led.since <= since and led.until >= by:
+        for leader in leaderships:
+            if leader.node == node and leader.since_ns <= since and leader.until_ns >= deadline_ns:
                 yield _anomaly(
                     "leads without a majority",
-                    f"{node}, leader of term {led.term}, was cut off at {since / 1e9:.3f} s, but"
-                    f" still led {(by - since) / 1e9:.1f} s later",
+                    f"{node}, leader of term {leader.term}, was cut off at {since / 1e9:.3f} s, but"
+                    f" still led {(deadline_ns - since) / 1e9:.1f} s later",
                     node,
                     since=since,
-                    at=by,
+                    at=deadline_ns,
                 )
 
 
-def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
+def _identical_election_timeouts(
+    faults: FaultTimeline, timelines: Sequence[_NodeTimeline]
+) -> Iterator[Anomaly]:
     """Yield an anomaly if all election time-outs are equally long, instead of random.
 
     Time-outs during which a fault hit the node are ignored. Paused nodes, for example, all time out
     when they resume, so even random time-outs would look equal.
     """
-    ended = sorted(
-        (until, until - since, life.node)
-        for life in lives
-        for since, until in life.waits
-        if life.node in peace.undisturbed_nodes(since, until)
+    timeouts = sorted(
+        (until, until - since, timeline.node)
+        for timeline in timelines
+        for since, until in timeline.election_timeouts
+        if timeline.node in faults.undisturbed_nodes(since, until)
     )
-    waits = sorted(length for _, length, _ in ended)
-    if len(waits) >= WAITS_MIN and waits[-1] - waits[0] <= waits[0] // 100:
+    durations_ns = sorted(length for _, length, _ in timeouts)
+    if (
+        len(durations_ns) >= ELECTION_TIMEOUTS_MIN
+        and durations_ns[-1] - durations_ns[0] <= durations_ns[0] // 100
+    ):
         yield _anomaly(
             "election time-outs are not random",
-            f"all {len(waits)} election time-outs were equally long, {waits[0] / 1e6:.0f} ms:"
+            f"all {len(durations_ns)} election time-outs were equally long, {durations_ns[0] / 1e6:.0f} ms:"
             " nodes that campaign together split the votes for ever",
-            *sorted({node for _, _, node in ended}),
-            since=ended[0][0],
-            at=ended[WAITS_MIN - 1][0],
+            *sorted({node for _, _, node in timeouts}),
+            since=timeouts[0][0],
+            at=timeouts[ELECTION_TIMEOUTS_MIN - 1][0],
         )
 
 
-def _unprepared(
-    peace: _Peace,
-    lives: Sequence[_Life],
-    logs: Steps[tuple[int, int]],
-    leaderships: Sequence[Tenure],
-    patience: Patience,
+def _failed_transfers(
+    faults: FaultTimeline,
+    timelines: Sequence[_NodeTimeline],
+    logs: SeriesByNode[tuple[int, int]],
+    leaderships: Sequence[Leadership],
+    limits: AvailabilityLimits,
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each leadership transfer whose target then lost the election."""
-    won = {led.term for led in leaderships}
-    for life in lives:
-        for at, term in life.asked:
-            rest = peace.undisturbed_nodes(at - patience.elect, at + patience.abdicate)
-            if not peace.transfers or life.node not in rest or term in won:
+    won_terms = {leader.term for leader in leaderships}
+    for timeline in timelines:
+        for at, term in timeline.transfer_campaigns:
+            healthy = faults.undisturbed_nodes(at - limits.election_ns, at + limits.step_down_ns)
+            if not faults.has_transfer or timeline.node not in healthy or term in won_terms:
                 continue
-            before = [led for led in leaderships if led.since <= at and led.term < term]
+            before = [
+                leader for leader in leaderships if leader.since_ns <= at and leader.term < term
+            ]
             if not before:
                 continue
-            old = max(before, key=lambda led: led.term)
-            has, needs = (value_at(logs[node], at, (0, 0))[0] for node in (life.node, old.node))
-            why = (
-                f": {life.node} had only {has} of the leader's {needs} entries"
-                if has < needs
+            old = max(before, key=lambda leader: leader.term)
+            target_index, leader_index = (
+                value_at(logs[node], at, (0, 0))[0] for node in (timeline.node, old.node)
+            )
+            reason = (
+                f": {timeline.node} had only {target_index} of the leader's {leader_index} entries"
+                if target_index < leader_index
                 else ""
             )
             yield _anomaly(
                 "leadership transfer failed",
-                f"{old.node}, the leader of term {old.term}, handed over to {life.node}, but nobody"
-                f" won the election of term {term}{why}",
+                f"{old.node}, the leader of term {old.term}, handed over to {timeline.node}, but nobody"
+                f" won the election of term {term}{reason}",
                 old.node,
                 at=at,
             )
 
 
-def _stalled(
-    peace: _Peace,
-    lives: Mapping[str, _Life],
-    leaderships: Sequence[Tenure],
-    patience: Patience,
+def _late_commits(
+    faults: FaultTimeline,
+    timelines: Mapping[str, _NodeTimeline],
+    leaderships: Sequence[Leadership],
+    limits: AvailabilityLimits,
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each leadership in which an entry took too long to commit.
 
-    Within ``patience.commit`` of the append, the leader must know that the entry is committed. So
+    Within ``limits.commit`` of the append, the leader must know that the entry is committed. So
     must every node that no fault has hit so far.
     """
-    for led in leaderships:
-        life = lives[led.node]
-        for at, term, index in life.led:
-            by = at + patience.commit
-            if term != led.term or by > led.until:
+    for leader in leaderships:
+        timeline = timelines[leader.node]
+        for at, term, index in timeline.leader_appends:
+            deadline_ns = at + limits.commit_ns
+            if term != leader.term or deadline_ns > leader.until_ns:
                 continue
-            rest = peace.undisturbed_nodes(at - patience.commit, by)
-            if led.node not in rest:
+            healthy = faults.undisturbed_nodes(at - limits.commit_ns, deadline_ns)
+            if leader.node not in healthy:
                 continue
-            if life.committed_at(index) > by:
+            if timeline.committed_at(index) > deadline_ns:
                 yield _anomaly(
                     "nothing is committed",
-                    f"{led.node}, leader of term {term}, appended entry {index} at"
-                    f" {at / 1e9:.3f} s; {patience.commit / 1e9:.1f} s later it was not yet"
-                    f" committed, although no fault hit the majority ({', '.join(sorted(rest))})",
-                    led.node,
+                    f"{leader.node}, leader of term {term}, appended entry {index} at"
+                    f" {at / 1e9:.3f} s; {limits.commit_ns / 1e9:.1f} s later it was not yet"
+                    f" committed, although no fault hit the majority ({', '.join(sorted(healthy))})",
+                    leader.node,
                     since=at,
-                    at=by,
+                    at=deadline_ns,
                 )
                 break
             behind = [
                 node
-                for node in sorted(peace.undisturbed_nodes(0, by))
-                if lives[node].committed_at(index) > by
+                for node in sorted(faults.undisturbed_nodes(0, deadline_ns))
+                if timelines[node].committed_at(index) > deadline_ns
             ]
             if behind:
                 yield _anomaly(
                     "a node falls behind",
-                    f"{led.node} appended entry {index} at {at / 1e9:.3f} s;"
-                    f" {patience.commit / 1e9:.1f} s later {', '.join(behind)} did not yet know"
+                    f"{leader.node} appended entry {index} at {at / 1e9:.3f} s;"
+                    f" {limits.commit_ns / 1e9:.1f} s later {', '.join(behind)} did not yet know"
                     " that it was committed, although no fault had ever been aimed at them",
                     *behind,
                     since=at,
-                    at=by,
+                    at=deadline_ns,
                 )
                 break
 

@@ -19,7 +19,7 @@ class Deadline(Protocol):
     def __call__(self) -> bool: ...
 
 
-def never() -> bool:
+def no_deadline() -> bool:
     """Return ``False``; this is the ``Deadline`` for a check without a time limit."""
     return False
 
@@ -32,23 +32,23 @@ class Budget:
         states_max: The most configurations that a search may keep.
         bytes_max: The most memory that the configurations may take, in bytes.
         deadline: A callback that returns true once the time is up; checkers read no clocks.
-        explaining: A callback that learns of a violation as soon as it is certain. It returns the
+        on_violation: A callback that learns of a violation as soon as it is certain. It returns the
             deadline for the search for smaller evidence; without it, ``deadline`` still applies.
     """
 
     states_max: int = 2_000_000
     bytes_max: int = 2 * 2**30
-    deadline: Deadline = never
-    explaining: Callable[[], Deadline] | None = None
+    deadline: Deadline = no_deadline
+    on_violation: Callable[[], Deadline] | None = None
 
     def for_evidence(self) -> Budget:
         """Return the budget for explaining a violation, and announce that it is certain."""
-        if self.explaining is None:
+        if self.on_violation is None:
             return self
-        return replace(self, deadline=self.explaining(), explaining=None)
+        return replace(self, deadline=self.on_violation(), on_violation=None)
 
 
-def answers_in(history: History) -> Observations:
+def count_observations(history: History) -> Observations:
     """Count the answers in ``history`` that revealed state, such as reads that saw a value.
 
     If there are none, ``Observations.left_out`` says why. Cost: O(n).
@@ -60,11 +60,11 @@ def answers_in(history: History) -> Observations:
     return Observations(
         used=used,
         what="answers that revealed state",
-        left_out=() if used else calls_that_saw_nothing(history),
+        left_out=() if used else count_by_outcome(history),
     )
 
 
-def calls_that_saw_nothing(history: History) -> tuple[tuple[str, int], ...]:
+def count_by_outcome(history: History) -> tuple[tuple[str, int], ...]:
     """Count calls by outcome, to explain why no answer revealed anything about the state.
 
     Return pairs such as ("failed calls", 3). Cost: O(n).

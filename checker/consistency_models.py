@@ -116,7 +116,7 @@ They are about single objects, and the checker has no test specific to them. It 
 only by finding that a weaker model is violated.
 """
 
-_EVERY: Final = (
+_WEAKEST_MODELS: Final = (
     "read-uncommitted",
     "writes-follow-reads",
     "monotonic-reads",
@@ -126,8 +126,8 @@ _EVERY: Final = (
 
 RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
     {
-        "garbage-read": _EVERY,
-        "duplicate-elements": _EVERY,
+        "garbage-read": _WEAKEST_MODELS,
+        "duplicate-elements": _WEAKEST_MODELS,
         "cyclic-versions": ("read-uncommitted",),
         "G0": ("read-uncommitted",),
         "G0-process": ("strong-session-read-uncommitted",),
@@ -180,7 +180,7 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
 """The weakest models that forbid each anomaly."""
 
 
-def model_named(name: str) -> str:
+def canonical_model_name(name: str) -> str:
     """Return the canonical name for a model's name or alias, ignoring case.  Raises KeyError."""
     wanted = name.lower().replace("_", "-")
     for known in (*IMPLIES, *ALIASES):
@@ -198,23 +198,23 @@ def implied_by(model: str) -> frozenset[str]:
 def ruled_out_by(anomalies: Iterable[str]) -> tuple[str, ...]:
     """Return every model that forbids at least one of these anomalies, weakest first."""
     direct = {model for anomaly in anomalies for model in RULES_OUT[anomaly]}
-    return in_order(model for model in IMPLIES if not direct.isdisjoint(implied_by(model)))
+    return sort_by_strength(model for model in IMPLIES if not direct.isdisjoint(implied_by(model)))
 
 
 def weakest_of(models: Iterable[str]) -> tuple[str, ...]:
     """Return those of ``models`` that imply none of the others."""
     given = frozenset(models)
-    return in_order(model for model in given if len(implied_by(model) & given) == 1)
+    return sort_by_strength(model for model in given if len(implied_by(model) & given) == 1)
 
 
 def strongest_without(ruled_out: Iterable[str]) -> tuple[str, ...]:
     """Return the strongest models that are in neither ``ruled_out`` nor ``UNTESTED``."""
     possible = frozenset(IMPLIES) - frozenset(ruled_out) - UNTESTED
     covered = {weaker for model in possible for weaker in implied_by(model) - {model}}
-    return in_order(possible - covered)
+    return sort_by_strength(possible - covered)
 
 
-def in_order(models: Iterable[str]) -> tuple[str, ...]:
+def sort_by_strength(models: Iterable[str]) -> tuple[str, ...]:
     """Sort models weakest first: each comes after all the models that it implies."""
-    place = {model: number for number, model in enumerate(IMPLIES)}
-    return tuple(sorted(models, key=lambda model: (len(implied_by(model)), -place[model])))
+    position = {model: number for number, model in enumerate(IMPLIES)}
+    return tuple(sorted(models, key=lambda model: (len(implied_by(model)), -position[model])))

@@ -31,29 +31,29 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
 
     Cost: O(n^2) calls of ``fails`` at worst, O(log n) if one item is to blame.
     """
-    left = tuple(items)
-    if not left or fails(()):
+    remaining = tuple(items)
+    if not remaining or fails(()):
         return ()
     parts = 2
-    while len(left) > 1:
-        parts = min(parts, len(left))
-        bounds = [len(left) * number // parts for number in range(parts + 1)]
-        chosen = _one_part(left, bounds, fails)
-        if chosen is not None:
-            left, parts = chosen, 2
+    while len(remaining) > 1:
+        parts = min(parts, len(remaining))
+        bounds = [len(remaining) * number // parts for number in range(parts + 1)]
+        subset = _reduce_to_subset(remaining, bounds, fails)
+        if subset is not None:
+            remaining, parts = subset, 2
             continue
-        rest = _all_but_one_part(left, bounds, fails)
-        if rest is not None:
-            left = rest
+        complement = _reduce_to_complement(remaining, bounds, fails)
+        if complement is not None:
+            remaining = complement
             parts = max(2, parts - 1)
-        elif parts == len(left):
+        elif parts == len(remaining):
             break
         else:
             parts *= 2
-    return left
+    return remaining
 
 
-def descend(
+def shrink_greedily(
     value: Value, simpler: Callable[[Value], Iterable[Value]], fails: Callable[[Value], bool]
 ) -> Value:
     """Shrink ``value`` greedily, and return the simplest failing value that was reached.
@@ -61,14 +61,14 @@ def descend(
     Each round moves on to the first variant in ``simpler(value)`` that fails, until no variant
     fails. The caller must ensure that ``simpler`` cannot simplify a value forever.
     """
-    following: Value | None = value
-    while following is not None:
-        value = following
-        following = next((one for one in simpler(value) if fails(one)), None)
+    candidate: Value | None = value
+    while candidate is not None:
+        value = candidate
+        candidate = next((one for one in simpler(value) if fails(one)), None)
     return value
 
 
-def _one_part(
+def _reduce_to_subset(
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
     parts = len(bounds) - 1
@@ -81,11 +81,11 @@ def _one_part(
     return None
 
 
-def _all_but_one_part(
+def _reduce_to_complement(
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
     for number in reversed(range(len(bounds) - 1)):
-        rest = items[: bounds[number]] + items[bounds[number + 1] :]
-        if fails(rest):
-            return rest
+        complement = items[: bounds[number]] + items[bounds[number + 1] :]
+        if fails(complement):
+            return complement
     return None

@@ -10,7 +10,7 @@ class CheckerError(Exception):
     """The base class of all errors that this package raises."""
 
 
-class ForeignCall(CheckerError, ValueError):
+class UnknownCall(CheckerError, ValueError):
     """A history holds a call that the model does not know: the wrong model was chosen."""
 
     def __init__(self, model: str, call: Call) -> None:

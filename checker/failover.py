@@ -11,14 +11,14 @@ from msgspec import UNSET, Struct
 from hearsay.base.names import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
-from hearsay.histories.cluster.connectivity import deposes
+from hearsay.histories.cluster.connectivity import forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.quantities import format_count
 
-LONG_NS: Final = 10 * SECOND
-OFTEN: Final = 5
-"""A single run must show a failover if it has tried for ``LONG_NS`` at once, or this often."""
+LONG_ATTEMPT_NS: Final = 10 * SECOND
+MANY_ATTEMPTS: Final = 5
+"""A single run must show a failover if it has tried for ``LONG_ATTEMPT_NS`` at once, or this often."""
 
 
 class FailoverAttempt(Struct, frozen=True, kw_only=True):
@@ -36,12 +36,12 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
     is_replaced: bool = False
 
 
-def attempts_of(events: Sequence[Event], nodes: Collection[str]) -> Iterator[FailoverAttempt]:
+def failover_attempts(events: Sequence[Event], nodes: Collection[str]) -> Iterator[FailoverAttempt]:
     """Yield the attempts in the live run with this journal."""
     ends = {it.fault: it for it in events if isinstance(it, FaultEnded) and it.effect is not False}
     with_leader = [it for it in events if isinstance(it, FaultBegan | Settled) and it.leader]
     for began, following in pairwise((*with_leader, None)):
-        if isinstance(began, FaultBegan) and began.fault in ends and deposes(began, nodes):
+        if isinstance(began, FaultBegan) and began.fault in ends and forces_failover(began, nodes):
             ended = ends[began.fault]
             yield FailoverAttempt(
                 kind=began.kind,
@@ -53,8 +53,10 @@ def attempts_of(events: Sequence[Event], nodes: Collection[str]) -> Iterator[Fai
 
 def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
     """Return the verdict on a paced run that tried for long or often in vain; else ``None``."""
-    has_tried = len(attempts) >= OFTEN or any(it.duration_ns >= LONG_NS for it in attempts)
-    message = missing_failover(attempts)
+    has_tried = len(attempts) >= MANY_ATTEMPTS or any(
+        it.duration_ns >= LONG_ATTEMPT_NS for it in attempts
+    )
+    message = explain_missing_failover(attempts)
     return Inconclusive(Cause.NO_FAILOVER, message) if has_tried and message else None
 
 
@@ -67,14 +69,16 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
     return Inconclusive(Cause.NO_FAILOVER, f"{notes[0]}, so no failover could be seen; {advice}")
 
 
-def missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
+def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
     """Say that ``attempts`` caused no failover, and what to do; "" if they did, or are none."""
     # A leader that hands over as it ends does not show that the others would notice its failure.
-    attempts = [it for it in attempts if not effects_of(it.kind) & Effect.HANDS_OVER] or attempts
+    attempts = [
+        it for it in attempts if not effects_of(it.kind) & Effect.TRANSFERS_LEADERSHIP
+    ] or attempts
     if not attempts or any(it.has_failed_over for it in attempts):
         return ""
     longest_ns = max(it.duration_ns for it in attempts)
-    if longest_ns < LONG_NS and any(it.is_replaced for it in attempts):
+    if longest_ns < LONG_ATTEMPT_NS and any(it.is_replaced for it in attempts):
         return ""  # The election has outlasted a brief fault.
     return (
         f"{format_count(len(attempts), 'fault')} stopped or isolated the leader, for up to"

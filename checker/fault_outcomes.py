@@ -11,8 +11,8 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    JournalHeader,
     Note,
-    Opened,
     without_calls,
 )
 
@@ -20,64 +20,67 @@ REASONS_MAX = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PlannedFault:
+class FaultOutcome:
     """One fault of a schedule, and what became of it.
 
     Attributes:
         effect: True if it took effect; ``None`` if that is unknown.
-        story: A description of the fault, with the reason if it had no effect: "fault 3 (kill the
+        description: A description of the fault, with the reason if it had no effect: "fault 3 (kill the
             leader) left out: no node runs".
     """
 
     effect: bool | None
-    story: str
+    description: str
 
 
 def check_faults(events: Iterable[Event]) -> Verdict:
     """Return ``Inconclusive`` unless at least one fault is known to have taken effect."""
-    faults = fates(events)
-    vain = [fault.story for fault in faults if fault.effect is False]
-    doubtful = [f"{fault.story}: effect unknown" for fault in faults if fault.effect is None]
-    proven = len(faults) - len(vain) - len(doubtful)
-    if not proven:
-        why = [*vain, *doubtful]
-        more = [f"and {len(why) - REASONS_MAX:,} more"] if len(why) > REASONS_MAX else []
-        reasons = "; ".join([*why[:REASONS_MAX], *more]) or "none came due"
+    faults = fault_outcomes(events)
+    ineffective = [fault.description for fault in faults if fault.effect is False]
+    unknown = [f"{fault.description}: effect unknown" for fault in faults if fault.effect is None]
+    effective = len(faults) - len(ineffective) - len(unknown)
+    if not effective:
+        reason = [*ineffective, *unknown]
+        more = [f"and {len(reason) - REASONS_MAX:,} more"] if len(reason) > REASONS_MAX else []
+        reasons = "; ".join([*reason[:REASONS_MAX], *more]) or "none came due"
         detail = f"no fault is known to have taken effect: {reasons}"
         return Inconclusive(Cause.NO_EFFECT, detail)
-    left_out = (("faults without effect", len(vain)), ("faults of unknown effect", len(doubtful)))
-    return conclude((), Observations(used=proven, what="faults took effect", left_out=left_out))
+    left_out = (
+        ("faults without effect", len(ineffective)),
+        ("faults of unknown effect", len(unknown)),
+    )
+    return conclude((), Observations(used=effective, what="faults took effect", left_out=left_out))
 
 
-def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:
+def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     """Return what became of each fault that came due, in the order of the schedule."""
     planned: tuple[str, ...] = ()
     began: dict[int, FaultBegan] = {}
-    missed: dict[int, str] = {}
+    skipped: dict[int, str] = {}
     ended: dict[int, FaultEnded] = {}
     for event in without_calls(events):
         match event:
-            case Opened(faults=planned):
+            case JournalHeader(faults=planned):
                 pass
             case FaultBegan(fault=fault):
                 began[fault] = event
             case FaultEnded(fault=fault):
                 ended[fault] = event
             case Note(fault=int() as fault, text=text):
-                missed[fault] = text
+                skipped[fault] = text
             case _:
                 pass
     found = []
     for fault, what in enumerate(planned):
         name = f"fault {fault} ({what})"
-        if fault in missed and fault not in began:
-            found.append(PlannedFault(effect=False, story=f"{name} {missed[fault]}"))
+        if fault in skipped and fault not in began:
+            found.append(FaultOutcome(effect=False, description=f"{name} {skipped[fault]}"))
         elif fault not in began:
             continue
         elif fault in ended and ended[fault].effect is False:
-            story = f"{name} had no effect: {ended[fault].evidence or began[fault].detail}"
-            found.append(PlannedFault(effect=False, story=story))
+            description = f"{name} had no effect: {ended[fault].evidence or began[fault].detail}"
+            found.append(FaultOutcome(effect=False, description=description))
         else:
             effect = ended[fault].effect if fault in ended else None
-            found.append(PlannedFault(effect=effect, story=name))
+            found.append(FaultOutcome(effect=effect, description=name))
     return tuple(found)

@@ -38,10 +38,10 @@ class FinalAnswersChecker:
             if ops and not isinstance(outcome := ops[-1].outcome, Ok)
             if not any(isinstance(op.outcome, Ok) for op in ops)
         ]
-        unasked = [node for node, ops in finals.items() if node and not ops]
-        detail = f"no final read was made at {', '.join(unasked)}"
+        unread_nodes = [node for node, ops in finals.items() if node and not ops]
+        detail = f"no final read was made at {', '.join(unread_nodes)}"
         return conclude(
             found,
             Observations(used=sum(map(bool, finals.values())), what="nodes read at the end"),
-            undecided=Inconclusive(Cause.NOT_SERVING, detail) if unasked else None,
+            undecided=Inconclusive(Cause.NOT_SERVING, detail) if unread_nodes else None,
         )

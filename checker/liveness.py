@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, assert_never
 
-from hearsay.checker.answers import STRIKING_NS
+from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Ok
@@ -21,10 +21,10 @@ from hearsay.histories.cluster.event import (
     Stuck,
     without_calls,
 )
-from hearsay.histories.cluster.fault_effects import may_forget
-from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, without_numbers
+from hearsay.histories.cluster.fault_effects import may_lose_data
+from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, normalize_line
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
-from hearsay.histories.quantities import by_number, join_names, seconds
+from hearsay.histories.quantities import format_seconds, join_names, natural_key
 from hearsay.histories.services import TIMED_OUT
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
@@ -43,34 +43,36 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
     one leader and one log).  What follows from a death is no anomaly of its own.  Inconclusive if
     the run ended too early to tell, or if Hearsay may have caused the trouble itself.
     """
-    seen = without_calls(events)
-    anomalies = list(_forgotten(seen, traces))
-    doubts = list[Inconclusive]()
-    for event in _troubles(seen):
+    cluster_events = without_calls(events)
+    anomalies = list(_check_data_loss(cluster_events, traces))
+    inconclusive = list[Inconclusive]()
+    for event in _failure_events(cluster_events):
         match event:
             case NodeDied():
-                anomaly = _death(event)
+                anomaly = _death_anomaly(event)
             case LogAlarm():
-                anomaly = _alarm(event)
+                anomaly = _alarm_anomaly(event)
             case Stuck():
-                anomaly = _unrecovered(event, events)
+                anomaly = _unrecovered_anomaly(event, events)
             case Settled():
-                anomaly = _unsettled(event, seen, traces)
+                anomaly = _unsettled_anomaly(event, cluster_events, traces)
             case _:
                 assert_never(event)
         if event.excuse:
-            doubts.append(Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; {event.excuse}"))
+            inconclusive.append(
+                Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; {event.excuse}")
+            )
         elif isinstance(event, Stuck) and not (event.had_served and event.timeout_ns):
-            doubts.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
+            inconclusive.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
         else:
             anomalies.append(anomaly)
-    if not (settled := [event for event in seen if isinstance(event, Settled)]):
-        doubts.append(
+    if not (settled := [event for event in cluster_events if isinstance(event, Settled)]):
+        inconclusive.append(
             Inconclusive(Cause.INTERRUPTED, "the run ended before the cluster could settle")
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
     note = settled[-1].detail if settled else ""
-    return conclude(anomalies, observed, note, next(iter(doubts), None))
+    return conclude(anomalies, observed, note, next(iter(inconclusive), None))
 
 
 def has_recovered(events: Iterable[Event]) -> bool:
@@ -79,7 +81,7 @@ def has_recovered(events: Iterable[Event]) -> bool:
     return all(isinstance(it, Settled) and it.settled for it in endings)
 
 
-def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck | Settled]:
+def _failure_events(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck | Settled]:
     """Yield the events that tell of trouble, but for those that follow from another."""
     deaths = [event for event in events if isinstance(event, NodeDied)]
     yield from deaths
@@ -91,49 +93,49 @@ def _troubles(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck |
     healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
     has_dead_node = any(death.time >= healing for death in deaths)
     unsettled = [event for event in events if isinstance(event, Settled) and not event.settled]
-    yield from (event for event in unsettled if _lagging(event) or not has_dead_node)
-    if not has_dead_node and all(map(_lagging, unsettled)):
+    yield from (event for event in unsettled if _lag_start_times(event) or not has_dead_node)
+    if not has_dead_node and all(map(_lag_start_times, unsettled)):
         yield from (event for event in events if isinstance(event, Stuck))
 
 
-def _death(death: NodeDied) -> Anomaly:
+def _death_anomaly(death: NodeDied) -> Anomaly:
     message = _fatal_message(death).strip()[:MESSAGE_CHARACTERS_MAX]
     cause = f"{death.status}: {message}" if message else death.status
     return Anomaly(
         kind="unexpected death",
         symptom=_symptom(death),
         source=SOURCE,
-        explanation=f"{death.node} died by itself at {seconds(death.time)}: {cause}",
+        explanation=f"{death.node} died by itself at {format_seconds(death.time)}: {cause}",
         details=death.last_lines,
         at=death.time,
         nodes=(death.node,),
     )
 
 
-def _alarm(alarm: LogAlarm) -> Anomaly:
+def _alarm_anomaly(alarm: LogAlarm) -> Anomaly:
     message = message_of(alarm.line)
     return Anomaly(
         kind="log alarm",
-        symptom=without_numbers(message),
+        symptom=normalize_line(message),
         source="Logs.alarms",
-        explanation=f"{alarm.node} logged, at or before {seconds(alarm.time)}: {message}",
+        explanation=f"{alarm.node} logged, at or before {format_seconds(alarm.time)}: {message}",
         details=(f"the line matches {alarm.pattern!r}",),
         at=alarm.time,
         nodes=(alarm.node,),
     )
 
 
-def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
+def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
-    nodes = sorted({it.node for it in failed if it.node}, key=by_number)
+    nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
     reasons = dict.fromkeys(it.outcome.reason for it in failed if not isinstance(it.outcome, Ok))
     who = join_names(nodes) if nodes else "the system"
     what = f"{'served' if stuck.service else 'answered'} no {stuck.calls}"
-    when = f"from {seconds(stuck.since)} on{_after_fault(events, stuck.since)}"
+    when = f"from {format_seconds(stuck.since)} on{_describe_last_fault(events, stuck.since)}"
     if not stuck.had_served:
         when = f"in the whole run: {next(iter(reasons), '')}"
     elif stuck.timeout_ns:
-        when += f", and did not recover {_within(stuck.timeout_ns)}"
+        when += f", and did not recover {_describe_timeout(stuck.timeout_ns)}"
     else:
         when += ", but such calls could not be tried until the recovery time-out"
     details = [f"the last calls ended with: {reason}" for reason in reasons]
@@ -151,51 +153,53 @@ def _unrecovered(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     )
 
 
-def _unsettled(
+def _unsettled_anomaly(
     event: Settled, events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]
 ) -> Anomaly:
     """Say which node waited for which, and how the last elections went."""
     healed = max((end.time for end in events if isinstance(end, FaultEnded)), default=0)
-    since = min(_lagging(event), default=healed)
+    since = min(_lag_start_times(event), default=healed)
     return Anomaly(
         kind="never settles",
-        symptom="member lags" if _lagging(event) else "",
+        symptom="member lags" if _lag_start_times(event) else "",
         source=SOURCE,
-        explanation=f"the cluster did not settle {_within(event.timeout_ns)}"
-        f"{_after_fault(events, since)}: {event.detail}",
-        details=(*_waits(event), *_elections(traces)),
+        explanation=f"the cluster did not settle {_describe_timeout(event.timeout_ns)}"
+        f"{_describe_last_fault(events, since)}: {event.detail}",
+        details=(*_describe_waits(event), *_describe_elections(traces)),
         at=event.time,
         since=since,
-        nodes=_stuck(event),
+        nodes=_stuck_nodes(event),
     )
 
 
-def _lagging(event: Settled) -> list[int]:
+def _lag_start_times(event: Settled) -> list[int]:
     """Return since when each member has been behind the leader, by its status."""
     return [wait.lags_since for wait in event.waits if wait.lags_since is not None]
 
 
-def _within(timeout_ns: int) -> str:
+def _describe_timeout(timeout_ns: int) -> str:
     return f"within {timeout_ns / 1e9:g} s of healing (recovery_timeout_s)"
 
 
-def _after_fault(events: Iterable[Event], time: int) -> str:
-    """Name the last fault that had begun at ``time``, as the end of a clause; "" if none had."""
-    began = [it for it in events if type(it) is FaultBegan and it.time - STRIKING_NS <= time]
+def _describe_last_fault(events: Iterable[Event], time_ns: int) -> str:
+    """Name the last fault that had begun at ``time_ns``, as the end of a clause; "" if none had."""
+    began = [
+        it for it in events if type(it) is FaultBegan and it.time - FAULT_ONSET_SLACK_NS <= time_ns
+    ]
     if not began:
         return ""
     target = f" of {join_names(began[-1].nodes)}" if began[-1].nodes else ""
     # A fault is recorded when it is confirmed, which can be a little later than its first effect.
-    relation = "after" if began[-1].time <= time else "with the"
-    return f", {relation} {began[-1].kind}{target} at {seconds(began[-1].time)}"
+    relation = "after" if began[-1].time <= time_ns else "with the"
+    return f", {relation} {began[-1].kind}{target} at {format_seconds(began[-1].time)}"
 
 
 def _symptom(death: NodeDied) -> str:
     """Return exit status, fatal line and function, or else what is constant in how a node ended."""
     if (status := death.exit_status) is None:
-        return without_numbers(death.status)
+        return normalize_line(death.status)
     name = f"exit code {status}" if isinstance(status, int) else status
-    line = without_numbers(_fatal_message(death))
+    line = normalize_line(_fatal_message(death))
     frame = crash_frame(death.last_lines) if line else None
     return (f"{name}: {line}" if line else name) + (f" (in {frame.function})" if frame else "")
 
@@ -205,18 +209,18 @@ def _fatal_message(death: NodeDied) -> str:
     if (status := death.exit_status) is None:
         return ""
     # Other signals come without warning, so the last line is whatever the node was busy with.
-    chose_to_end = isinstance(status, int) or status == "SIGABRT"
-    return message_of(fatal_line(death.last_lines, may_be_any=chose_to_end))
+    exited_itself = isinstance(status, int) or status == "SIGABRT"
+    return message_of(fatal_line(death.last_lines, fall_back_to_last=exited_itself))
 
 
-def _forgotten(
+def _check_data_loss(
     events: Iterable[Event], traces: Mapping[str, Sequence[NodeEvent]]
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each node that lost its data although no fault had hit its disk."""
     excused = {
         node
         for event in events
-        if isinstance(event, FaultBegan) and may_forget(event.kind)
+        if isinstance(event, FaultBegan) and may_lose_data(event.kind)
         for node in event.nodes
     }
     for node in sorted(traces.keys() - excused):
@@ -234,22 +238,22 @@ def _forgotten(
                 break
 
 
-def _stuck(event: Settled) -> tuple[str, ...]:
+def _stuck_nodes(event: Settled) -> tuple[str, ...]:
     """Return the nodes to blame for a cluster that did not settle.
 
     These are the stuck nodes that wait for no other node or, if there are none, all stuck nodes.
     """
-    by_themselves = [wait for wait in event.waits if not wait.awaits]
-    return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
+    root_waits = [wait for wait in event.waits if not wait.awaits]
+    return tuple(dict.fromkeys(wait.node for wait in root_waits or event.waits))
 
 
-def _waits(event: Settled) -> Iterator[str]:
+def _describe_waits(event: Settled) -> Iterator[str]:
     for wait in event.waits:
-        whom = f" waits for {', '.join(wait.awaits)}" if wait.awaits else ""
-        yield f"{wait.node}{whom}: {wait.reason}"
+        awaited = f" waits for {', '.join(wait.awaits)}" if wait.awaits else ""
+        yield f"{wait.node}{awaited}: {wait.reason}"
 
 
-def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
+def _describe_elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
     """Describe the latest elections, one line each: candidates, votes and winner.
 
     The final line names the nodes that asked for pre-votes in the highest term, if any did.
@@ -257,7 +261,7 @@ def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
     candidates: dict[int, list[str]] = {}
     votes: dict[int, list[str]] = {}
     winners: dict[int, str] = {}
-    asked: dict[int, list[str]] = {}
+    pre_candidates: dict[int, list[str]] = {}
     for node in sorted(traces):
         for event in traces[node]:
             match event:
@@ -266,7 +270,7 @@ def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
                 case RoleChanged(role="leader", term=term):
                     winners[term] = node
                 case RoleChanged(role="pre_candidate", term=term):
-                    asked.setdefault(term, []).append(node)
+                    pre_candidates.setdefault(term, []).append(node)
                 case Voted(term=term, candidate=candidate):
                     votes.setdefault(term, []).append(f"{node} for {candidate}")
                 case _:
@@ -276,7 +280,7 @@ def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
         voted = ", ".join(votes.get(term, ["nobody"]))
         won = f"{winners[term]} won" if term in winners else "nobody won"
         yield f"term {term}: {names} campaigned; votes: {voted}; {won}"
-    last = max([*candidates, *winners, *asked], default=0)
-    if last in asked:
-        names = ", ".join(dict.fromkeys(asked[last]))
+    last = max([*candidates, *winners, *pre_candidates], default=0)
+    if last in pre_candidates:
+        names = ", ".join(dict.fromkeys(pre_candidates[last]))
         yield f"term {last}: {names} asked for pre-votes"

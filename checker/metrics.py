@@ -33,7 +33,7 @@ LIMIT_EXCEEDED: Final = "limit exceeded"
 class Metric:
     """One number that measures a run, such as ``Metric("stable-latency-median", 380, "ms")``.
 
-    ``Workload.metrics`` returns them, and ``Judgement.metrics`` has those of a run.
+    ``Workload.metrics`` returns them, and ``Result.metrics`` has those of a run.
     """
 
     name: str
@@ -43,7 +43,7 @@ class Metric:
     @property
     def amount(self) -> str:
         """The value, rounded, with its unit: "380 ms"."""
-        return amount(self.value, self.unit)
+        return format_metric(self.value, self.unit)
 
     def __str__(self) -> str:
         return f"{self.name} {self.amount}"
@@ -54,18 +54,18 @@ NO_METRICS: Final[Mapping[str, Metric]] = MappingProxyType({})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MetricLimit:
-    """The most that a metric may be, or the least if ``is_floor``; ``option`` has set it."""
+    """The most that a metric may be, or the least if ``is_minimum``; ``option`` has set it."""
 
     option: str
     metric: str
     bound: float
-    is_floor: bool = False
+    is_minimum: bool = False
 
     def allows(self, value: float) -> bool:
-        return value >= self.bound if self.is_floor else value <= self.bound
+        return value >= self.bound if self.is_minimum else value <= self.bound
 
 
-def amount(value: float, unit: str = "", decimals: int | None = None) -> str:
+def format_metric(value: float, unit: str = "", decimals: int | None = None) -> str:
     """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms", "0.9987"."""
     decimals = decimals or _decimals_for(value)
     return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
@@ -79,26 +79,26 @@ def check_limits(
     limits: Sequence[MetricLimit], metrics: Mapping[str, Metric], history: History
 ) -> Verdict:
     """Return whether the ``metrics`` of ``history`` keep to ``limits``, if they were measured."""
-    broken = {
+    exceeded = {
         limit.metric: _describe_excess(limit, metrics[limit.metric])
         for limit in limits
         if limit.metric in metrics and not limit.allows(metrics[limit.metric].value)
     }
     found = []
-    if too_few := broken.pop(AVAILABILITY, ""):
+    if too_few := exceeded.pop(AVAILABILITY, ""):
         anomaly = Anomaly(LIMIT_EXCEEDED, f"{too_few}.", symptom=AVAILABILITY)
         found.append(with_unanswered(anomaly, history))
-    if broken:  # One anomaly for all, since a summary shows only the first.
-        said = "; ".join(broken.values())
-        found.append(Anomaly(LIMIT_EXCEEDED, said, symptom=", ".join(sorted(broken))))
+    if exceeded:  # One anomaly for all, since a summary shows only the first.
+        message = "; ".join(exceeded.values())
+        found.append(Anomaly(LIMIT_EXCEEDED, message, symptom=", ".join(sorted(exceeded))))
     if found:
         return Invalid(tuple(found))
     for limit in limits:
         if limit.metric not in metrics:
             detail = f"{limit.metric} was not measured, so --option {limit.option} is undecided"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
-    kept = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
-    return Valid(Observations(used=len(limits), what="metrics"), f"within {kept}")
+    limits_text = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
+    return Valid(Observations(used=len(limits), what="metrics"), f"within {limits_text}")
 
 
 def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
@@ -107,9 +107,9 @@ def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
     while limit.allows(round(metric.value, decimals)):
         decimals += 1
     return (
-        f"{metric.name} is {amount(metric.value, metric.unit, decimals)},"
-        f" {'below' if limit.is_floor else 'above'} the limit of"
-        f" {amount(limit.bound, metric.unit, 9)} (--option {limit.option})"
+        f"{metric.name} is {format_metric(metric.value, metric.unit, decimals)},"
+        f" {'below' if limit.is_minimum else 'above'} the limit of"
+        f" {format_metric(limit.bound, metric.unit, 9)} (--option {limit.option})"
     )
 
 
@@ -118,17 +118,17 @@ EXAMPLES_MAX: Final = 3
 
 def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
     """Add to the ``anomaly`` of a limit which calls did not succeed, where and why."""
-    missed = [op for op in history.ops if not isinstance(op.outcome, Ok)]
-    examples, others = missed[:EXAMPLES_MAX], missed[EXAMPLES_MAX:]
-    nodes = list_names({op.node for op in missed if op.node})
+    unanswered = [op for op in history.ops if not isinstance(op.outcome, Ok)]
+    examples, others = unanswered[:EXAMPLES_MAX], unanswered[EXAMPLES_MAX:]
+    nodes = list_names({op.node for op in unanswered if op.node})
     commonest = reasons_of(history)[0]
-    why = commonest.text or commonest.outcome
+    reason = commonest.text or commonest.outcome
     return replace(
         anomaly,
         kind="unavailable",
         explanation=(
-            f"{anomaly.explanation} {len(missed):,} of {format_count(len(history.ops), 'call')} did"
-            f" not succeed{nodes and f', at {nodes}'} (most often: {why})."
+            f"{anomaly.explanation} {len(unanswered):,} of {format_count(len(history.ops), 'call')} did"
+            f" not succeed{nodes and f', at {nodes}'} (most often: {reason})."
         ),
         rule="the required share of all calls must succeed, during faults too",
         evidence=tuple(op.index for op in examples),

@@ -17,12 +17,12 @@ from typing import (
 )
 
 from hearsay.base.mistakes import UserCodeFailed
-from hearsay.histories.abridging import WHOLE_MAX, abridge, describe_difference
+from hearsay.histories.abridging import UNABRIDGED_MAX, abridge, describe_difference
 from hearsay.histories.call import Call, Ok, Txn
-from hearsay.histories.errors import NotAValue
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import FrozenDict, freeze, identity
+from hearsay.histories.values import FrozenDict, freeze, value_key
 
 State = TypeVar("State")
 
@@ -156,7 +156,7 @@ class Model(Generic[State]):
         """Return ``state`` in a few words, for the evidence of a violation.  Optional."""
         try:
             return abridge(freeze(state))
-        except NotAValue:
+        except UnsupportedValue:
             return repr(state)
 
     def state_from(self, value: Any) -> State:
@@ -180,18 +180,18 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
     """Return why a model's ``answer`` does not fit ``outcome`` (see ``Model.apply``), or None."""
     if outcome is None or (not outcome.values and (answer is None or answer is True)):
         return None
-    right = freeze(answer)
+    expected = freeze(answer)
     seen = outcome.values
     got: Any = seen[0] if len(seen) == 1 and not isinstance(call, Txn) else seen
-    if isinstance(right, frozenset) and isinstance(got, tuple) and len(got) == len(right):
+    if isinstance(expected, frozenset) and isinstance(got, tuple) and len(got) == len(expected):
         got = frozenset(got)
-    if identity(got) == identity(right):
+    if value_key(got) == value_key(expected):
         return None
-    said = f"the model would answer {abridge(right)}"
-    is_long = isinstance(right, tuple | frozenset) and len(right) > WHOLE_MAX
+    message = f"the model would answer {abridge(expected)}"
+    is_long = isinstance(expected, tuple | frozenset) and len(expected) > UNABRIDGED_MAX
     if is_long and isinstance(got, tuple | frozenset):
-        return Inconsistent(f"{said}, but this answer {describe_difference(got, right)}")
-    return Inconsistent(said, answer=abridge(right))
+        return Inconsistent(f"{message}, but this answer {describe_difference(got, expected)}")
+    return Inconsistent(message, answer=abridge(expected))
 
 
 class ValueModel(Protocol):
@@ -224,7 +224,7 @@ class SumModel(Protocol):
     """A model whose state is a sum: calls add to it, and answers reveal it."""
 
     @property
-    def first_sum(self) -> int: ...
+    def initial_sum(self) -> int: ...
 
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
         """Return the pair (sum right after the call, amount that the call added).
@@ -235,7 +235,7 @@ class SumModel(Protocol):
         ...
 
 
-def object_of(call: Call, model: Model[Any] | ValueModel) -> str:
+def object_key(call: Call, model: Model[Any] | ValueModel) -> str:
     """Return the name of the object that ``call`` goes to; "" if the model knows only one."""
     key = call.key if model.independent_keys else ""
     return key if isinstance(key, str) else f"{key!r} ({type(key).__name__})"
@@ -248,7 +248,7 @@ def by_object(history: History, model: Model[Any] | ValueModel) -> Mapping[str, 
     return {"": history} if len(history.ops) else {}
 
 
-def has_values(model: object) -> TypeGuard[ValueModel]:
+def is_value_model(model: object) -> TypeGuard[ValueModel]:
     """Return whether this is a ``ValueModel``.
 
     This avoids ``isinstance``, which is a hundred times slower on a protocol.
@@ -256,7 +256,7 @@ def has_values(model: object) -> TypeGuard[ValueModel]:
     return hasattr(model, "installs") and hasattr(model, "needs")
 
 
-def has_sums(model: object) -> TypeGuard[SumModel]:
+def is_sum_model(model: object) -> TypeGuard[SumModel]:
     """Return whether this is a ``SumModel``."""
     return hasattr(model, "adds")
 

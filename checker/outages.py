@@ -14,11 +14,11 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET, Struct
 
-from hearsay.checker.answers import STRIKING_NS
+from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
 from hearsay.checker.availability import SOURCE
 from hearsay.checker.causes import Cause
-from hearsay.checker.failover import FailoverAttempt, attempts_of
-from hearsay.checker.fault_timeline import DOING_MAX, spans_of
+from hearsay.checker.failover import FailoverAttempt, failover_attempts
+from hearsay.checker.fault_timeline import INJECTION_MAX_NS, fault_periods
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import (
@@ -32,36 +32,36 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import by_number, format_count, join_names, seconds
-from hearsay.histories.services import Service, ops_by_service
+from hearsay.histories.quantities import format_count, format_seconds, join_names, natural_key
+from hearsay.histories.services import OpClass, ops_by_class
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
 STALL_MIN_NS: Final = 500_000_000
 """Shorter stalls are not looked for."""
 
-_HOLE_MAX_NS: Final = 1_000_000_000
+_GAP_MAX_NS: Final = 1_000_000_000
 _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
 
 @dataclass(frozen=True, slots=True)
 class Stall:
-    """From ``began`` to ``ended`` no call succeeded; ``calls`` went to the healthy ``nodes``.
+    """From ``began_ns`` to ``ended_ns`` no call succeeded; ``calls`` went to the healthy ``nodes``.
 
     If there is a ``service``, this is true only of its calls.  An ``excuse`` says why Hearsay
     itself may be the cause.
     """
 
-    began: int
-    ended: int
+    began_ns: int
+    ended_ns: int
     nodes: tuple[str, ...]
     calls: int
-    service: Service | None = None
+    service: OpClass | None = None
     excuse: str = ""
 
     @property
-    def length(self) -> int:
-        return self.ended - self.began
+    def duration_ns(self) -> int:
+        return self.ended_ns - self.began_ns
 
 
 class Impact(Struct, frozen=True, kw_only=True):
@@ -111,7 +111,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         )
 
     def __str__(self) -> str:
-        has_leader = self.deposing or self.failovers
+        has_leader = self.attempt_kinds or self.failovers
         return (
             f"{format_count(self.faults, 'fault')}, "
             + (f"{format_count(self.failovers, 'failover')}, " if has_leader else "")
@@ -121,7 +121,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         )
 
     @property
-    def deposing(self) -> frozenset[str]:
+    def attempt_kinds(self) -> frozenset[str]:
         """Return the kinds of the ``attempts``."""
         return frozenset(it.kind for it in self.attempts)
 
@@ -134,10 +134,10 @@ class Impact(Struct, frozen=True, kw_only=True):
 def describe_longest(what: str, all_ns: int, reads_ns: int, changes_ns: int) -> str:
     """Return "; longest stall 1.0 s", and the same for a service that stood still much longer."""
     parts = [(what, all_ns)] if all_ns else []
-    for service, length in (("reads", reads_ns), ("changes", changes_ns)):
-        if length > all_ns + STALL_MIN_NS:
-            parts.append((f"{what} of {service}", length))
-    return "".join(f"; longest {name} {length / 1e9:.1f} s" for name, length in parts)
+    for service, duration_ns in (("reads", reads_ns), ("changes", changes_ns)):
+        if duration_ns > all_ns + STALL_MIN_NS:
+            parts.append((f"{what} of {service}", duration_ns))
+    return "".join(f"; longest {name} {duration_ns / 1e9:.1f} s" for name, duration_ns in parts)
 
 
 def impact_of(
@@ -149,23 +149,25 @@ def impact_of(
     began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
     ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
     failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
-    answers = _answers(history.ops)
+    answers = _ok_completion_times(history.ops)
     during = 0
     covered = 0
     for window in sorted(windows, key=lambda it: it.began):
         first = max(covered, bisect_left(answers, window.began))
         covered = max(first, bisect_right(answers, window.ended))
         during += covered - first
-    marks = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
-    served = max(covered, bisect_right(answers, marks[1] if len(marks) > 1 else FOREVER))
-    longest = {it.service: it.length for it in sorted(stalls, key=lambda it: it.length)}
+    phase_times = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
+    served = max(
+        covered, bisect_right(answers, phase_times[1] if len(phase_times) > 1 else FOREVER)
+    )
+    longest = {it.service: it.duration_ns for it in sorted(stalls, key=lambda it: it.duration_ns)}
     return Impact(
         faults=len(windows),
         failovers=len(failovers),
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
         served_during=during,
         served_between=served - during,
-        attempts=tuple(attempts_of(events, nodes)),
+        attempts=tuple(failover_attempts(events, nodes)),
         failed_over=frozenset(failovers),
         stall_ns=longest.get(None, 0),
         read_stall_ns=longest.get("reads", 0),
@@ -173,7 +175,7 @@ def impact_of(
     )
 
 
-def without_failover(kinds: Iterable[str]) -> str:
+def no_failover_warning(kinds: Iterable[str]) -> str:
     """Return the warning that faults of these kinds hit the leader, but no other took over."""
     return f"faults on the leader never caused a failover ({', '.join(sorted(kinds))})"
 
@@ -181,9 +183,9 @@ def without_failover(kinds: Iterable[str]) -> str:
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
     """Yield the stalls of the live run with this journal, as far as its calls prove them."""
     yield from _stalls(events, history, nodes, history.ops)
-    for service, ops in ops_by_service(history).items():
+    for service, ops in ops_by_class(history).items():
         for stall in _stalls(events, history, nodes, ops):
-            during = _ops_between(history, stall.began, stall.ended)
+            during = _ops_between(history, stall.began_ns, stall.ended_ns)
             # If only the leader serves, it may by chance have got no call of this service.
             serving = {op.node for op in during if isinstance(op.outcome, Ok)}
             if not serving or not serving.isdisjoint(stall.nodes):
@@ -193,21 +195,21 @@ def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -
 def _stalls(
     events: Sequence[Event], history: History, nodes: Sequence[str], ops: Sequence[Op]
 ) -> Iterator[Stall]:
-    bounds = (ops[0].invoked if ops else 0, *_answers(ops), FOREVER)
-    silences = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
-    calls = _unserved(events, history, ops)
+    bounds = (ops[0].invoked if ops else 0, *_ok_completion_times(ops), FOREVER)
+    gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
+    calls = _unserved_calls(events, history, ops)
     overloads = [it for it in events if type(it) is Note and it.topic == "overload"]
     for since, until, healthy in _healthy_periods(without_calls(events), frozenset(nodes)):
-        for first, last in ((max(a, since), min(b, until)) for a, b in silences):
+        for first, last in ((max(a, since), min(b, until)) for a, b in gaps):
             if last - first <= STALL_MIN_NS:
                 continue
-            asked = (it for it in calls if it.node in healthy and it.began < last)
-            for chain in _chains(it for it in asked if it.proves > first):
-                began = max(first, chain[0].began)
-                ended = min(last, max(it.proves for it in chain))
-                stuck = sorted({it.node for it in chain}, key=by_number)
+            to_healthy = (it for it in calls if it.node in healthy and it.began_ns < last)
+            for chain in _split_at_gaps(it for it in to_healthy if it.stalled_until_ns > first):
+                began = max(first, chain[0].began_ns)
+                ended = min(last, max(it.stalled_until_ns for it in chain))
+                stuck = sorted({it.node for it in chain}, key=natural_key)
                 # Clients that change nodes all end up at one that hangs, though the others serve.
-                recent = _ops_between(history, began - _HOLE_MAX_NS, ended)
+                recent = _ops_between(history, began - _GAP_MAX_NS, ended)
                 in_use = healthy & {op.node for op in recent}
                 if ended - began > STALL_MIN_NS and 2 * len(stuck) > len(in_use):
                     excuse = next((it.text for it in overloads if began <= it.time <= ended), "")
@@ -216,9 +218,9 @@ def _stalls(
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
     """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
-    too_long = [stall for stall in stalls if stall.length > stall_max_s * 1e9]
-    doubts = [
-        Inconclusive(Cause.SIDE_EFFECT, f"a stall lasted {it.length / 1e9:.1f} s; {it.excuse}")
+    too_long = [stall for stall in stalls if stall.duration_ns > stall_max_s * 1e9]
+    inconclusive = [
+        Inconclusive(Cause.SIDE_EFFECT, f"a stall lasted {it.duration_ns / 1e9:.1f} s; {it.excuse}")
         for it in too_long
         if it.excuse
     ]
@@ -227,71 +229,76 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
     found = [
         Anomaly(
             "stall",
-            f"no {stall.service or 'call'} succeeded for {stall.length / 1e9:.1f} s"
-            f" from {seconds(stall.began)} on,"
+            f"no {stall.service or 'call'} succeeded for {stall.duration_ns / 1e9:.1f} s"
+            f" from {format_seconds(stall.began_ns)} on,"
             f" although a majority was healthy and connected; {join_names(stall.nodes)} got"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
             source=SOURCE,
             rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
             details=tuple(
-                f"{it.kind} of {join_names(it.nodes)}, {seconds(it.began)} to {seconds(it.ended)}"
+                f"{it.kind} of {join_names(it.nodes)}, {format_seconds(it.began)} to {format_seconds(it.ended)}"
                 for it in history.faults
-                if it.began <= stall.ended and it.ended >= stall.began - stall.length
+                if it.began <= stall.ended_ns and it.ended >= stall.began_ns - stall.duration_ns
             ),
             nodes=stall.nodes,
-            since=stall.began,
-            at=stall.ended,
+            since=stall.began_ns,
+            at=stall.ended_ns,
         )
         for stall in too_long
-        if stall in total or all(it.ended < stall.began or stall.ended < it.began for it in total)
+        if stall in total
+        or all(it.ended_ns < stall.began_ns or stall.ended_ns < it.began_ns for it in total)
     ]
     observed = Observations(used=len(history.ops), what="operations")
     note = f"no stall was longer than {stall_max_s:g} s"
-    return conclude(found, observed, note, next(iter(doubts), None))
+    return conclude(found, observed, note, next(iter(inconclusive), None))
 
 
-def _answers(ops: Iterable[Op]) -> list[int]:
+def _ok_completion_times(ops: Iterable[Op]) -> list[int]:
     return sorted(op.completed for op in ops if isinstance(op.outcome, Ok))
 
 
-class _Unserved(NamedTuple):
-    """A call that was in flight from ``began`` to ``ended``, and ``proves`` a stall until then."""
+class _UnservedCall(NamedTuple):
+    """A call that was in flight from ``began_ns`` to ``ended_ns``, and ``stalled_until_ns`` a stall until then."""
 
     node: str
-    began: int
-    ended: int
-    proves: int
+    began_ns: int
+    ended_ns: int
+    stalled_until_ns: int
 
 
-def _unserved(events: Sequence[Event], history: History, ops: Iterable[Op]) -> list[_Unserved]:
+def _unserved_calls(
+    events: Sequence[Event], history: History, ops: Iterable[Op]
+) -> list[_UnservedCall]:
     """Return the calls that did not succeed, or only late.
 
     Once faults have begun, a call without an answer proves only that it began in a stall: it may
     have been lost, while a later one would have been served.
     """
     ends = {it.op: it.time for it in events if type(it) is Completed}
-    calm_until = min((it.began - DOING_MAX for it in history.faults), default=FOREVER)
+    fault_free_until_ns = min(
+        (it.began - INJECTION_MAX_NS for it in history.faults), default=FOREVER
+    )
     calls = []
     for op in ops:
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
-            may_be_lost = isinstance(op.outcome, Indeterminate) and ended > calm_until
+            may_be_lost = isinstance(op.outcome, Indeterminate) and ended > fault_free_until_ns
             calls.append(
-                _Unserved(op.node, op.invoked, ended, op.invoked if may_be_lost else ended)
+                _UnservedCall(op.node, op.invoked, ended, op.invoked if may_be_lost else ended)
             )
     return calls
 
 
-def _chains(calls: Iterable[_Unserved]) -> list[list[_Unserved]]:
+def _split_at_gaps(calls: Iterable[_UnservedCall]) -> list[list[_UnservedCall]]:
     """Split ``calls`` wherever none was in flight for a while: nothing is known of that time."""
-    chains: list[list[_Unserved]] = []
-    reach = -FOREVER
+    chains: list[list[_UnservedCall]] = []
+    latest_end_ns = -FOREVER
     for call in calls:
-        if call.began > reach + _HOLE_MAX_NS:
+        if call.began_ns > latest_end_ns + _GAP_MAX_NS:
             chains.append([])
         chains[-1].append(call)
-        reach = max(reach, call.ended)
+        latest_end_ns = max(latest_end_ns, call.ended_ns)
     return chains
 
 
@@ -305,17 +312,23 @@ def _healthy_periods(
 ) -> Iterator[tuple[int, int, frozenset[str]]]:
     """Yield (since, until, majority); each new fault gives the system its time anew."""
     # A node that is asked to end may refuse calls long before the journal says that it has.
-    blows: dict[int, int] = {
-        it.time: DOING_MAX if effects_of(it.kind) & Effect.HANDS_OVER else STRIKING_NS
+    onset_slack_ns: dict[int, int] = {
+        it.time: INJECTION_MAX_NS
+        if effects_of(it.kind) & Effect.TRANSFERS_LEADERSHIP
+        else FAULT_ONSET_SLACK_NS
         for it in events
         if isinstance(it, FaultBegan)
     }
     since = 0
     healthy = frozenset[str]()
-    for span in spans_of(events, nodes):
-        if span.since in blows or not (healthy and healthy <= span.majority):
+    for span in fault_periods(events, nodes):
+        if span.since_ns in onset_slack_ns or not (healthy and healthy <= span.majority):
             if healthy:
-                yield since, span.since - blows.get(span.since, STRIKING_NS), healthy
-            since, healthy = span.since, span.majority
+                yield (
+                    since,
+                    span.since_ns - onset_slack_ns.get(span.since_ns, FAULT_ONSET_SLACK_NS),
+                    healthy,
+                )
+            since, healthy = span.since_ns, span.majority
     if healthy:
         yield since, FOREVER, healthy

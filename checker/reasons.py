@@ -38,14 +38,14 @@ def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
     """
     groups: dict[tuple[str, str], Reason] = {}
     for reason in reasons:
-        alike = _VARYING.sub("…", reason.text)
-        before = groups.get((reason.outcome, alike))
+        normalized = _VARYING.sub("…", reason.text)
+        before = groups.get((reason.outcome, normalized))
         if before is None:
-            groups[reason.outcome, alike] = reason
+            groups[reason.outcome, normalized] = reason
         else:
-            text = reason.text if reason.text == before.text else alike
+            text = reason.text if reason.text == before.text else normalized
             count = before.count + reason.count
-            groups[reason.outcome, alike] = Reason(reason.outcome, text, count)
+            groups[reason.outcome, normalized] = Reason(reason.outcome, text, count)
     return tuple(sorted(groups.values(), key=lambda reason: -reason.count))
 
 

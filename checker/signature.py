@@ -25,7 +25,7 @@ class Signature(NamedTuple):
         return ": ".join(filter(None, self))
 
     @property
-    def finding(self) -> str:
+    def without_symptom(self) -> str:
         """Return "CHECKER: KIND", which stands for all symptoms of the kind."""
         return f"{self.checker}: {self.kind}"
 

@@ -12,7 +12,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.columns import OUTCOMES, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.histories.services import Service, ops_by_service
+from hearsay.histories.services import OpClass, ops_by_class
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
 """A period without answers is reported as unavailability only if it is longer than this."""
@@ -79,9 +79,9 @@ def stats(history: History) -> Stats:
     columns = history.columns()
     by_function: dict[str, Counts] = {}
     latency: dict[str, Latency] = {}
-    for name, chosen in columns.by_function().items():
-        by_function[name] = _counts(columns.outcome[chosen])
-        answered = chosen & (columns.outcome == _OK)
+    for name, mask in columns.by_function().items():
+        by_function[name] = _counts(columns.outcome[mask])
+        answered = mask & (columns.outcome == _OK)
         if answered.any():
             latency[name] = _latency(columns.completed[answered] - columns.invoked[answered])
     return Stats(
@@ -92,11 +92,11 @@ def stats(history: History) -> Stats:
     )
 
 
-def outages_by_service(history: History) -> dict[Service, tuple[TimeSpan, ...]]:
+def outages_by_service(history: History) -> dict[OpClass, tuple[TimeSpan, ...]]:
     """Return what ``Stats.unavailable`` would be for the reads alone, and the changes alone."""
     columns = history.columns()
     outages = {}
-    for service, ops in ops_by_service(history).items():
+    for service, ops in ops_by_class(history).items():
         rows = [op.index for op in ops]
         outages[service] = _unavailable(
             columns.invoked[rows], columns.completed[rows], columns.outcome[rows]

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from hearsay.base.names import SECOND
-from hearsay.checker.answers import STRIKING_NS
-from hearsay.checker.raft.life import cluster_life, value_at
+from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
+from hearsay.checker.raft.life import cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import (
     Event,
@@ -19,12 +19,12 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import seconds
+from hearsay.histories.quantities import format_seconds
 
 TRANSFER: Final = "membership:transfer"
 FAILURES_MIN: Final = 3
 """A transfer may fail by chance, as when its target was not scheduled in time; so many do not."""
-CALM_NS: Final = 2 * SECOND
+UNDISTURBED_MIN_NS: Final = 2 * SECOND
 """The cluster must be undisturbed for this long before the journal records a transfer's result."""
 LAG_MAX_NS: Final = SECOND // 4
 
@@ -43,17 +43,17 @@ def check_transfers(
         return None
     ends = {it.fault: it for it in events if isinstance(it, FaultEnded)}
     disturbances = list(_disturbances(events, ends))
-    commits = cluster_life(traces, points_max=None).commit_points
+    commits = cluster_timeline(traces, points_max=None).commit_points
 
     def had_to_succeed(transfer: FaultBegan) -> bool:
         (target, *others), leader = transfer.nodes, transfer.leader
         if others or leader in (None, target) or not {leader, target} <= commits.keys():
             return False
-        since = transfer.time - CALM_NS
+        since = transfer.time - UNDISTURBED_MIN_NS
         until = transfer.time
         # Otherwise the target may have needed all its time to catch up.
-        had_committed = value_at(commits[leader], since, 0)
-        has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= had_committed
+        leader_commit = value_at(commits[leader], since, 0)
+        has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= leader_commit
         return has_kept_up and all(ended < since or until < began for began, ended in disturbances)
 
     successes = 0
@@ -76,7 +76,7 @@ def _disturbances(
     for event in events:
         match event:
             case FaultBegan(time=time, fault=fault) if event.kind != TRANSFER:
-                yield time - STRIKING_NS, ends[fault].time if fault in ends else FOREVER
+                yield time - FAULT_ONSET_SLACK_NS, ends[fault].time if fault in ends else FOREVER
             case NodeDied(time=time):
                 yield time, FOREVER
             case Note(time=time, stalled_ns=stalled_ns) if stalled_ns:
@@ -92,7 +92,8 @@ def _anomaly(failures: Sequence[FaultBegan]) -> Anomaly:
         explanation=f"{len(failures)} transfers of leadership failed in a row, although no other"
         " fault was active and their targets had kept up",
         details=tuple(
-            f"{seconds(it.time)}, from {it.leader} to {it.nodes[0]}: {it.detail}" for it in failures
+            f"{format_seconds(it.time)}, from {it.leader} to {it.nodes[0]}: {it.detail}"
+            for it in failures
         ),
         nodes=tuple(dict.fromkeys(it.leader for it in failures if it.leader)),
         since=failures[0].time,

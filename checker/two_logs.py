@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol, TypeAlias
 
-CONTEXT: Final = 2
+CONTEXT_ENTRIES: Final = 2
 """An excerpt has this many entries on either side of the first difference."""
 
 
 @dataclass(frozen=True, slots=True)
-class ShownEntry:
+class ExcerptEntry:
     """One entry of a log; ``digest`` is the printed digest of its contents, or "" if unknown."""
 
     index: int
@@ -27,11 +27,11 @@ class LogExcerpt:
     """
 
     label: str
-    entries: tuple[ShownEntry, ...]
+    entries: tuple[ExcerptEntry, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class TwoLogs:
+class LogDiff:
     """Two logs that should agree, but do not at the index ``differs_at``.
 
     If an excerpt has no entry at ``differs_at``, its log lacks that entry.  Any other entry that is
@@ -57,22 +57,28 @@ LabelledLog: TypeAlias = tuple[str, Callable[[int], AnyEntry | None]]
 """A log's label, and a function from an index to its entry, or to ``None`` if none is known."""
 
 
-def two_logs(left: LabelledLog, right: LabelledLog, differs_at: int, *also: int) -> TwoLogs:
-    """Cut excerpts from two logs around the index ``differs_at``, and at the indices ``also``.
+def diff_logs(
+    left: LabelledLog, right: LabelledLog, differs_at: int, *extra_indexes: int
+) -> LogDiff:
+    """Cut excerpts from two logs around the index ``differs_at``, and at the indices ``extra_indexes``.
 
-    For example, ``two_logs(("n0", n0.get), ("n1", n1.get), 7)`` for two dicts of entries by index.
+    For example, ``diff_logs(("n0", n0.get), ("n1", n1.get), 7)`` for two dicts of entries by index.
     """
-    indices = sorted({*range(differs_at - CONTEXT, differs_at + CONTEXT + 1), *also})
+    indices = sorted(
+        {*range(differs_at - CONTEXT_ENTRIES, differs_at + CONTEXT_ENTRIES + 1), *extra_indexes}
+    )
 
     def excerpt(label: str, entry_at: Callable[[int], AnyEntry | None]) -> LogExcerpt:
         found = ((index, entry_at(index)) for index in indices)
-        shown = (ShownEntry(i, e.term, _printed(e.digest)) for i, e in found if e is not None)
+        shown = (
+            ExcerptEntry(i, e.term, _format_digest(e.digest)) for i, e in found if e is not None
+        )
         return LogExcerpt(label, tuple(shown))
 
-    return TwoLogs(excerpt(*left), excerpt(*right), differs_at)
+    return LogDiff(excerpt(*left), excerpt(*right), differs_at)
 
 
-def _printed(digest: int | str | bytes | None) -> str:
+def _format_digest(digest: int | str | bytes | None) -> str:
     if isinstance(digest, int):
         return f"{digest:016x}" if digest >= 2**32 else str(digest)
     return digest.hex() if isinstance(digest, bytes) else digest or ""

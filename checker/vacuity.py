@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Verdict, conclude
 from hearsay.histories.history import History
@@ -31,15 +31,17 @@ class VacuityChecker:
         answered = history.answered()
         acknowledged = len(answered.invoked)
         concurrency = peak_concurrency(answered.invoked, answered.completed)
-        for number, least, what in (
+        for number, minimum, what in (
             (acknowledged, self.acknowledged_min, "operations were answered"),
             (history.observations(), self.observed_min, "answers revealed state"),
             (concurrency, self.concurrency_min, "operations were in flight at the same time"),
         ):
-            if number < least:
+            if number < minimum:
                 return Inconclusive(
                     Cause.NOTHING_TO_CHECK,
                     f"only {number:,} {what} (of {len(history.ops):,} called); "
-                    f"at least {least:,} are needed",
+                    f"at least {minimum:,} are needed",
                 )
-        return conclude((), answers_in(history), f"up to {concurrency} concurrent operations")
+        return conclude(
+            (), count_observations(history), f"up to {concurrency} concurrent operations"
+        )

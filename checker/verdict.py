@@ -10,8 +10,8 @@ from typing import Any, Final, TypeAlias, assert_never
 from msgspec import UNSET
 
 from hearsay.checker.causes import Cause, by_severity
-from hearsay.checker.two_logs import TwoLogs
-from hearsay.histories.quantities import counted_phrase
+from hearsay.checker.two_logs import LogDiff
+from hearsay.histories.quantities import format_count_phrase
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +95,7 @@ class Anomaly:
     order: tuple[int, ...] = ()
     cycle: tuple[Dependency, ...] = ()
     elements: tuple[str, ...] = ()
-    logs: TwoLogs | None = None
+    logs: LogDiff | None = None
     given: str = ""
     headline: str = ""
     why: str = ""
@@ -146,18 +146,18 @@ class Observations:
     allowed: tuple[tuple[str, int], ...] = ()
 
     @property
-    def left_out_in_words(self) -> str:
+    def left_out_text(self) -> str:
         """Describe unused answers, as in "left out: 3 reads without an answer"; "" if none."""
-        return _in_words("left out", self.left_out)
+        return _format_counts("left out", self.left_out)
 
     @property
-    def allowed_in_words(self) -> str:
+    def allowed_text(self) -> str:
         """Describe flaws that break no rule, as in "allowed: 2 stale elements"; "" if none."""
-        return _in_words("allowed", self.allowed)
+        return _format_counts("allowed", self.allowed)
 
 
-def _in_words(label: str, counts: Iterable[tuple[str, int]]) -> str:
-    listed = ", ".join(counted_phrase(count, what) for what, count in counts if count)
+def _format_counts(label: str, counts: Iterable[tuple[str, int]]) -> str:
+    listed = ", ".join(format_count_phrase(count, what) for what, count in counts if count)
     return f"{label}: {listed}" if listed else ""
 
 
@@ -246,19 +246,19 @@ def conclude(
     if found:
         counts = Counter(anomaly.kind for anomaly in found)
         kinds = ", ".join(f"{n:,} {kind}" for kind, n in counts.items() if n > SHOWN_MAX)
-        rest = _listed(kinds, note, observed.left_out_in_words)
-        kept = tuple(_first_of_each(found))
+        rest = _join_notes(kinds, note, observed.left_out_text)
+        kept = tuple(_earliest_per_kind(found))
         return Invalid(kept, rest, len(found) - len(kept), undecided=undecided)
     if undecided is not None:
         return undecided
     if not observed.used:
-        details = _listed(observed.left_out_in_words, note)
+        details = _join_notes(observed.left_out_text, note)
         return Inconclusive(
             Cause.NOTHING_TO_CHECK,
             f"nothing was observed: no {observed.what}{details and f' ({details})'}",
         )
-    counted = counted_phrase(observed.used, observed.what)
-    return Valid(observed, _listed(counted, note, observed.left_out_in_words))
+    counted = format_count_phrase(observed.used, observed.what)
+    return Valid(observed, _join_notes(counted, note, observed.left_out_text))
 
 
 def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:
@@ -268,27 +268,27 @@ def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verd
     return replace(verdict, loss=f"{lost:,} of {acknowledged:,} acknowledged {what} lost")
 
 
-def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
+def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
     """Return ``verdict`` with a remark about operations that the checker never saw.
 
     ``left_out`` counts those operations, as (reason, count) pairs.
     """
-    said = _in_words("left out", left_out)
-    if not said:
+    remark = _format_counts("left out", left_out)
+    if not remark:
         return verdict
     match verdict:
         case Valid(observed=observed, note=note):
             more = replace(observed, left_out=(*observed.left_out, *left_out))
-            return replace(verdict, observed=more, note=_listed(note, said))
+            return replace(verdict, observed=more, note=_join_notes(note, remark))
         case Invalid(note=note):
-            return replace(verdict, note=_listed(note, said))
+            return replace(verdict, note=_join_notes(note, remark))
         case Inconclusive(detail=detail):
-            return replace(verdict, detail=_listed(detail, said))
+            return replace(verdict, detail=_join_notes(detail, remark))
         case _:
             assert_never(verdict)
 
 
-def _first_of_each(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
+def _earliest_per_kind(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
     shown = Counter[tuple[str, str]]()
     # Operations are numbered in order of time, so this keeps the earliest.
     for anomaly in sorted(found, key=lambda each: max(each.evidence, default=-1)):
@@ -297,7 +297,7 @@ def _first_of_each(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
             yield anomaly
 
 
-def _listed(*parts: str) -> str:
+def _join_notes(*parts: str) -> str:
     return "; ".join(filter(None, parts))
 
 
@@ -313,16 +313,16 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
     anomalies: list[Anomaly] = []
     unknowns: list[Inconclusive] = []
     valid: list[Valid] = []
-    consequences: list[str] = []
-    uncarried, loss = 0, ""
+    notes: list[str] = []
+    omitted, loss = 0, ""
     for verdict in verdicts:
         match verdict:
             case Valid():
                 valid.append(verdict)
             case Invalid(anomalies=found, note=note, more=more):
                 anomalies.extend(found)
-                consequences.append(note)
-                uncarried += more
+                notes.append(note)
+                omitted += more
                 loss = loss or verdict.loss
                 unknowns += [verdict.undecided] if verdict.undecided else []
             case Inconclusive():
@@ -331,15 +331,15 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 assert_never(verdict)
     unknowns.sort(key=lambda unknown: by_severity(unknown.cause))
     if anomalies:
-        in_time = tuple(sorted(anomalies, key=by_time))
+        ordered = tuple(sorted(anomalies, key=by_time))
         return Invalid(
-            in_time, _listed(*consequences), uncarried, loss, undecided=next(iter(unknowns), None)
+            ordered, _join_notes(*notes), omitted, loss, undecided=next(iter(unknowns), None)
         )
     if unknowns:
         return unknowns[0]
     if not valid:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
-    observed = _merged([each.observed for each in valid])
+    observed = _merge_observations([each.observed for each in valid])
     return Valid(observed, valid[0].note, holds=next((it.holds for it in valid if it.holds), ""))
 
 
@@ -355,7 +355,7 @@ def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
     return anomaly.at is None, at, bool(anomaly.evidence), len(anomaly.nodes), since
 
 
-def _merged(observed: Sequence[Observations]) -> Observations:
+def _merge_observations(observed: Sequence[Observations]) -> Observations:
     """Add up the observations of several checkers, joining their ``what`` texts with commas.
 
     Checkers that leave out answers for the same reason leave out the same ones, counted once.

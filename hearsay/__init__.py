@@ -1,6 +1,6 @@
 """Find consistency bugs in replicated systems.  All public names are imported from here.
 
-* ``check`` judges a history, and ``run`` tests a system; both return a ``Judgement``.
+* ``check`` judges a history, and ``run`` tests a system; both return a ``Result``.
 * ``System``, ``Node`` and ``Client`` describe your system; ``fault`` gives it faults of its own.
 * ``Read``, ``Write`` ... and your own subclasses of ``Call`` are what a client is asked to do.
   ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes that it returns.
@@ -61,8 +61,8 @@ if TYPE_CHECKING:
     from hearsay.judging.inspector import Inspector
     from hearsay.judging.messages import Arrow, Messages
     from hearsay.library.check import check
-    from hearsay.library.judged_run import JudgedRun
-    from hearsay.library.judgement import Judgement
+    from hearsay.library.judged_run import RunResult
+    from hearsay.library.judgement import Result
     from hearsay.library.run import run
     from hearsay.nemesis.evidence import Evidence
     from hearsay.system_under_test.custom_faults import fault
@@ -120,8 +120,6 @@ __all__ = [
     "Indeterminate",
     "Inspector",
     "Invalid",
-    "JudgedRun",
-    "Judgement",
     "ListCommitted",
     "LogEntry",
     "Logs",
@@ -145,6 +143,8 @@ __all__ = [
     "Remove",
     "Replicated",
     "ReportError",
+    "Result",
+    "RunResult",
     "Send",
     "Settling",
     "Shape",
@@ -171,8 +171,8 @@ _MODULES: Final = {
     "base.errors": "BadInput EnvironmentFailure HearsayError ReportError",
     "base.mistakes": "UserCodeFailed",
     "checker.answers": "MalformedAnswer",
-    "checker.model": "Choice Inconsistent Model",
     "checker.metrics": "Metric",
+    "checker.model": "Choice Inconsistent Model",
     "checker.verdict": "Anomaly Invalid",
     "histories.cluster.event": "Wait",
     "histories.cluster.poll": "LogEntry Status",
@@ -184,10 +184,11 @@ _MODULES: Final = {
     "judging.inspector": "Inspector",
     "judging.messages": "Arrow Messages",
     "library.check": "check",
-    "library.judged_run": "JudgedRun",
-    "library.judgement": "Judgement",
+    "library.judged_run": "RunResult",
+    "library.judgement": "Result",
     "library.run": "run",
     "nemesis.evidence": "Evidence",
+    "system_under_test.custom_faults": "fault",
     "system_under_test.maelstrom": "MaelstromClient MaelstromError",
     "system_under_test.maelstrom_network": "MaelstromNetwork",
     "system_under_test.node": "Node",
@@ -195,7 +196,6 @@ _MODULES: Final = {
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
     "system_under_test.system": "Client Command Controlled Reconfigurable Replicated Settling System",
-    "system_under_test.custom_faults": "fault",
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

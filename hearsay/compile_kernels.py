@@ -1,6 +1,6 @@
 """Compile numba kernels ahead of time, so that no check has to wait for them.
 
-A long run does this for its own check. ``python -m hearsay.compile_kernels`` compiles them all.
+A long run does this for its own check. ``python -m hearsay.precompile`` compiles them all.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.kernel_cache import receipt, use_kernel_cache
+from hearsay.base.kernel_cache import stamp_file, use_jit_cache
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
@@ -18,7 +18,7 @@ from hearsay.checker.linearizability.near_linear.choose import dispatch
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS
-from hearsay.checker.transactions.polygraph.decide import DEMANDS
+from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.read import read_history
@@ -30,17 +30,17 @@ CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}
 """Initial values for the objects in the sample histories, by model; other objects begin empty."""
 
-SKEWED: Final = 20_000
+WRITE_SKEW_TXNS: Final = 20_000
 """The length of a sample history: enough transactions for the checker to use compiled kernels."""
 
-BLIND: Final = 100
+BLIND_WRITES: Final = 100
 """The number of writes in each sample history that makes the checker search for their order.
 
 The writes are *blind*: a transaction need not read a key before writing it, so their order is
 unknown. Checking these samples compiles the kernels of that search.
 """
 
-CONCURRENT: Final = 16
+CONCURRENT_WRITES: Final = 16
 """The number of concurrent writes in the sample history for the linearizability search.
 
 It is large enough to make the search grow its tables, so that the code for that is compiled too.
@@ -50,23 +50,23 @@ SAMPLES: Final = (*MODELS, *WORKLOADS)
 """The names of the samples: models, and kinds of transactions."""
 
 
-def compile_kernels(samples: Iterable[str] = SAMPLES) -> None:
+def precompile(samples: Iterable[str] = SAMPLES) -> None:
     """Check the named samples with all algorithms that fit, which compiles their kernels."""
-    use_kernel_cache()
+    use_jit_cache()
     from hearsay.base import compiler  # noqa: PLC0415  It imports numba, which reads the cache's place.
 
-    compiler.LINES_MAX = 0
+    compiler.INTERPRETED_LINES_MAX = 0
     for name in samples:
         if name in MODELS:
             _check_objects(name)
         else:
             _check_transactions(name)
-        if path := receipt(name):
+        if path := stamp_file(name):
             path.touch()
 
 
 def _check_objects(name: str) -> None:
-    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_window  # noqa: PLC0415
+    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_compiled  # noqa: PLC0415
 
     initial = INITIAL.get(name)
     model = MODELS[name](initial)
@@ -74,12 +74,12 @@ def _check_objects(name: str) -> None:
         for part in read_history(path, CODECS[name]).history.by_key().values():
             answer = dispatch(part.columns(), name, initial)
             for traced in (False, True):
-                search_window(part.ops, model, Budget(), traced=traced)
+                search_compiled(part.ops, model, Budget(), traced=traced)
             Refuter(part.ops, model).refutes(range(len(part.ops)), Budget())
             if isinstance(answer, Linearizable):
                 answer.order()
     if name == "cas-register":
-        search_window(_hard_violation(), model, Budget())
+        search_compiled(_hard_violation(), model, Budget())
 
 
 def _check_transactions(workload: str) -> None:
@@ -90,7 +90,7 @@ def _check_transactions(workload: str) -> None:
     )
     if lists:
         return
-    for level in DEMANDS:
+    for level in ORDER_SPECS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
         assert isinstance(verdict, Invalid), (
             f"_fractured_read() was not judged invalid under {level}"
@@ -104,15 +104,15 @@ def _hard_violation() -> list[Op]:
 
     The search must backtrack and enlarge its tables, which compiles the kernels that do so.
     """
-    writes: list[tuple[Call, Ok]] = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
-    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok(n)) for n in range(CONCURRENT)]
+    writes: list[tuple[Call, Ok]] = [(Write("x", n), Ok()) for n in range(CONCURRENT_WRITES)]
+    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok(n)) for n in range(CONCURRENT_WRITES)]
     return [
         Op(
             index=index,
             process=ProcessId(index),
             call=call,
             outcome=outcome,
-            invoked=Nanos(0 if index < 2 * CONCURRENT else index * 10),
+            invoked=Nanos(0 if index < 2 * CONCURRENT_WRITES else index * 10),
             completed=Nanos(index * 10 + 5),
         )
         for index, (call, outcome) in enumerate([*writes, *reads, *reads[:2]])
@@ -134,7 +134,7 @@ def _write_skews(*, lists: bool) -> History:
             invoked=Nanos(index // 2 * 10),
             completed=Nanos(index // 2 * 10 + 5),
         )
-        for index in range(SKEWED)
+        for index in range(WRITE_SKEW_TXNS)
     )
 
 
@@ -143,8 +143,8 @@ def _fractured_read() -> History:
 
     Checking it makes numba compile the kernels that search for an order of transactions.
     """
-    written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND)]
-    read = Txn("", (Read("x"), Read("y"))), Ok(BLIND // 2, BLIND // 2 + 1)
+    written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND_WRITES)]
+    read = Txn("", (Read("x"), Read("y"))), Ok(BLIND_WRITES // 2, BLIND_WRITES // 2 + 1)
     return History.of(
         Op(
             index=index,
@@ -163,13 +163,13 @@ def _out_of_order() -> History:
 
     The search for an order meets so many conflicts that it resorts to deduction.
     """
-    held: dict[str, int] = {}
+    state: dict[str, int] = {}
     ops = []
-    for index in range(BLIND):
+    for index in range(BLIND_WRITES):
         read = (f"k{index % 5}", f"k{index % 7}")
         written = f"k{index % 3}"
-        outcome = Ok(*map(held.get, read))
-        held[written] = index
+        outcome = Ok(*map(state.get, read))
+        state[written] = index
         ops.append(
             Op(
                 index=index,
@@ -177,7 +177,7 @@ def _out_of_order() -> History:
                 call=Txn("", (*map(Read, read), Write(written, index))),
                 outcome=outcome,
                 invoked=Nanos(0),
-                completed=Nanos(1 + index * 37 % BLIND),
+                completed=Nanos(1 + index * 37 % BLIND_WRITES),
             )
         )
     return History.of(ops)
@@ -187,12 +187,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("samples", nargs="*", help=f"by default all: {', '.join(SAMPLES)}")
     parser.add_argument("--parent", type=int, help=PARENT_HELP)
-    given = parser.parse_args()
-    if unknown := set(given.samples) - set(SAMPLES):
+    args = parser.parse_args()
+    if unknown := set(args.samples) - set(SAMPLES):
         parser.error(f"no such sample: {', '.join(sorted(unknown))}")
-    if given.parent:
-        die_with_parent(given.parent)
-    compile_kernels(given.samples or SAMPLES)
+    if args.parent:
+        die_with_parent(args.parent)
+    precompile(args.samples or SAMPLES)
 
 
 if __name__ == "__main__":

@@ -43,7 +43,7 @@ from hearsay.workloads.generators.base import (
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, Sleep, UntilOk
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import draws_from
+from hearsay.workloads.generators.rng import rng_state_from
 
 __all__ = [
     "Completion",
@@ -108,7 +108,7 @@ def phases(*parts: Part) -> Generator:
 
 def mix(rng: random.Random, *parts: Part) -> Generator:
     """Take each call from one of the parts at random, until all have ended."""
-    return Mix(tuple(map(calls, parts)), draws_from(rng))
+    return Mix(tuple(map(calls, parts)), rng_state_from(rng))
 
 
 def until_ok(part: Part) -> Generator:

@@ -35,11 +35,11 @@ import hearsay
 from hearsay.base.wall_clock import fresh_seed
 
 if TYPE_CHECKING:
-    from hearsay import JudgedRun, Judgement
+    from hearsay import Result, RunResult
 
-STORE: Final = "runs"
+DEFAULT_STORE: Final = "runs"
 MARKER: Final = "hearsay"
-TIME_S: Final = 10.0
+DEFAULT_TIME_S: Final = 10.0
 
 _HAS_RUN: Final = pytest.StashKey[bool]()
 _SEED: Final = pytest.StashKey[int]()
@@ -50,12 +50,12 @@ class NotValid(AssertionError):
 
 
 @dataclass(frozen=True, slots=True)
-class Asserting:
+class AssertValid:
     """A function that calls ``judge``, and raises ``NotValid`` unless the verdict is valid."""
 
-    judge: Callable[..., Judgement]
+    judge: Callable[..., Result]
 
-    def __call__(self, *arguments: Any, **options: Any) -> Judgement:
+    def __call__(self, *arguments: Any, **options: Any) -> Result:
         __tracebackhide__ = True
         verdict = self.judge(*arguments, **options)
         if not verdict:
@@ -74,7 +74,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--hearsay-store",
         metavar="DIR",
-        default=STORE,
+        default=DEFAULT_STORE,
         help="directory in which failed runs are kept (default: %(default)s, in pytest's rootdir)",
     )
 
@@ -99,7 +99,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     try:
         yield
     except AssertionError as error:
-        for verdict in _asserted(error):
+        for verdict in _results_in_assertion(error):
             error.add_note(str(verdict))
         raise
     if item.get_closest_marker(MARKER) and _HAS_RUN not in item.stash:
@@ -111,7 +111,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 
 
 @pytest.fixture
-def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
+def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> AssertValid:
     """Return ``hearsay.run``, made to fail the test unless the run is valid.
 
     The arguments of ``hearsay_live(...)`` override the options of the marker.
@@ -119,40 +119,40 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> Asserting:
     """
     from hearsay.runs.store import RunStore
 
-    defaults = {"time": TIME_S, "store": tmp_path / "hearsay", **_options(request)}
+    defaults = {"time": DEFAULT_TIME_S, "store": tmp_path / "hearsay", **_marker_options(request)}
 
-    def judge(*system: Any, **options: Any) -> JudgedRun:
+    def run_live(*system: Any, **options: Any) -> RunResult:
         run = hearsay.run(*system, **_begin_run(request, {**defaults, **options}))
         if run or run.directory is None:
             return run
         kept = RunStore(_store(request)).adopt(run.directory)
         return replace(run, directory=kept, report=run.report and kept.report)
 
-    return Asserting(judge)
+    return AssertValid(run_live)
 
 
 @pytest.fixture
-def hearsay_simulated(request: pytest.FixtureRequest) -> Asserting:
+def hearsay_simulated(request: pytest.FixtureRequest) -> AssertValid:
     """Return a function that simulates a run and fails the test unless the run is valid.
 
     It simulates the built-in cluster, and is called like ``hearsay_live``.  Options that are not
     given are chosen by the seed.
     """
-    defaults = {"simulated": True, "store": _store(request), **_options(request)}
+    defaults = {"simulated": True, "store": _store(request), **_marker_options(request)}
 
-    def judge(**options: Any) -> JudgedRun:
+    def run_simulated(**options: Any) -> RunResult:
         return hearsay.run(**_begin_run(request, {**defaults, **options}))
 
-    return Asserting(judge)
+    return AssertValid(run_simulated)
 
 
 @pytest.fixture
-def hearsay_check() -> Asserting:
+def hearsay_check() -> AssertValid:
     """Return ``hearsay.check``, made to fail the test unless the history is valid."""
-    return Asserting(hearsay.check)
+    return AssertValid(hearsay.check)
 
 
-def _asserted(error: AssertionError) -> list[Judgement]:
+def _results_in_assertion(error: AssertionError) -> list[Result]:
     """Return the verdicts, other than valid ones, that the failed ``assert`` statement has used.
 
     pytest itself would cut their text short and put it on one line, and it has a hook only for
@@ -162,9 +162,11 @@ def _asserted(error: AssertionError) -> list[Judgement]:
     if isinstance(error, NotValid) or "hearsay.library.judgement" not in sys.modules:
         return []
     entry = pytest.ExceptionInfo.from_exception(error).traceback[-1]
-    words = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []
-    used = (it for name, it in entry.locals.items() if name in words or name.startswith("@py_"))
-    return list(dict.fromkeys(it for it in used if isinstance(it, hearsay.Judgement) and not it))
+    identifiers = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []
+    used = (
+        it for name, it in entry.locals.items() if name in identifiers or name.startswith("@py_")
+    )
+    return list(dict.fromkeys(it for it in used if isinstance(it, hearsay.Result) and not it))
 
 
 def _begin_run(request: pytest.FixtureRequest, options: dict[str, Any]) -> dict[str, Any]:
@@ -183,7 +185,7 @@ def _begin_run(request: pytest.FixtureRequest, options: dict[str, Any]) -> dict[
     return {**options, "seed": test.stash[_SEED]}
 
 
-def _options(request: pytest.FixtureRequest) -> dict[str, Any]:
+def _marker_options(request: pytest.FixtureRequest) -> dict[str, Any]:
     """Merge the options of a test's markers; a function's marker overrides its class's or module's.
 
     Raises:

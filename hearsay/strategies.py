@@ -31,13 +31,13 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.library.run import live_options_of, simulated_options_of, user_objects
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
+from hearsay.nemesis.kinds import FaultForm, FaultSeries, steps_of
 from hearsay.nemesis.plan import Pace
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.planning.faults import apply_schedule, fault_kinds, node_names
 from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import check_options
+from hearsay.runs.parsing import validate_options
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.system import System
 
@@ -72,35 +72,35 @@ def schedules(
     """
     objects = user_objects(system, options.get("workload"))
     if simulated:
-        chosen = RunOptions(**{"seed": 0, **simulated_options_of(system, options, objects)})
+        run_options = RunOptions(**{"seed": 0, **simulated_options_of(system, options, objects)})
         catalogue = resolve_name(SYSTEMS[BUILT_IN].simulated_faults)
     else:
         # Not ``resolve``: the default workload need not fit the system, as runs may name another.
-        chosen = live_options_of(system, options, objects)
-        catalogue = load_catalogue(chosen, objects)
-        chosen = apply_schedule(chosen, catalogue)
-        check_options(chosen)
-    kinds = fault_kinds(chosen, catalogue)
+        run_options = live_options_of(system, options, objects)
+        catalogue = load_catalogue(run_options, objects)
+        run_options = apply_schedule(run_options, catalogue)
+        validate_options(run_options)
+    kinds = fault_kinds(run_options, catalogue)
     try:
-        forms = {kind: catalogue.forms(kind, node_names(chosen)) for kind in kinds}
+        forms = {kind: catalogue.forms(kind, node_names(run_options)) for kind in kinds}
     except ImpossiblePlan as error:
         raise BadOption("--faults", str(error)) from error
     if not forms:
         raise BadOption("--faults", "a schedule needs at least one kind of fault to choose from")
     ordered = sorted((forms[kind] for kind in catalogue.kinds if kind in forms), key=_complexity)
-    time_ns = round(chosen.time_s * SECOND)
+    time_ns = round(run_options.time_s * SECOND)
     healed_ns = time_ns - min(Pace().tail_ns, time_ns // 4)
     return schedules_of(st.sampled_from(ordered).flatmap(st.sampled_from), healed_ns, faults_max)
 
 
 @st.composite
 def schedules_of(
-    draw: st.DrawFn, forms: st.SearchStrategy[Form], healed_ns: int, faults_max: int
+    draw: st.DrawFn, forms: st.SearchStrategy[FaultForm], healed_ns: int, faults_max: int
 ) -> Schedule:
     """Draw up to ``faults_max`` forms with their times; cut off what lasts beyond ``healed_ns``."""
 
-    def times(most_ns: int) -> st.SearchStrategy[int]:
-        return st.integers(0, most_ns // TICK_NS).map(lambda ticks: ticks * TICK_NS)
+    def times(max_ns: int) -> st.SearchStrategy[int]:
+        return st.integers(0, max_ns // TICK_NS).map(lambda ticks: ticks * TICK_NS)
 
     timed = st.tuples(forms, times(healed_ns - 1), times(Pace().duration_max_ns))
     steps = [
@@ -112,6 +112,6 @@ def schedules_of(
     return Schedule(steps=(*sorted(steps, key=lambda step: step.at_ns), heal_at(healed_ns)))
 
 
-def _complexity(forms: Sequence[Form]) -> tuple[bool, bool]:
+def _complexity(forms: Sequence[FaultForm]) -> tuple[bool, bool]:
     """Rank a kind by its forms: while it shrinks, Hypothesis is sure to try only the first few."""
     return any(isinstance(form, FaultSeries) for form in forms), not isinstance(forms[0], Kill)

@@ -22,7 +22,7 @@ Value: TypeAlias = Scalar | tuple[Scalar, ...]
 Any result of ``values.freeze`` may stand in their place; ``values`` decodes those.
 """
 
-UNTOLD: Final[Value] = ("untold",)
+UNREPORTED: Final[Value] = ("untold",)
 """Stands for an answer that a file does not give; see ``CompareAndSet`` and ``Remove``.
 
 Both calls otherwise answer with scalars, so no real answer equals it.
@@ -105,7 +105,7 @@ class CompareAndSet(Struct, Call, frozen=True, gc=False, tag_field="f", tag="cas
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
     equals ``expected``.  A mismatch is therefore ``Ok`` too, and can be checked like a read. If
-    the client learned only that the values differed, the answer is ``UNTOLD``.
+    the client learned only that the values differed, the answer is ``UNREPORTED``.
     """
 
     key: str
@@ -149,7 +149,7 @@ class Add(Struct, Call, frozen=True, gc=False, tag_field="f", tag="add"):
 class Remove(Struct, Call, frozen=True, gc=False, tag_field="f", tag="remove"):
     """A call that takes ``element`` out of the set at ``key`` and returns whether it was there.
 
-    If the client did not learn that, the answer is ``UNTOLD``.
+    If the client did not learn that, the answer is ``UNREPORTED``.
     """
 
     key: str
@@ -257,7 +257,7 @@ class ListCommitted(Struct, Call, frozen=True, gc=False, tag_field="f", tag="lis
     key: str
 
 
-Micro: TypeAlias = Read | Write | Append | Send | Poll | Commit | ListCommitted
+MicroOp: TypeAlias = Read | Write | Append | Send | Poll | Commit | ListCommitted
 """One step of a transaction.  Each step names its own key."""
 
 
@@ -270,7 +270,7 @@ class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
     """
 
     key: str
-    micro: tuple[Micro, ...]
+    micro: tuple[MicroOp, ...]
 
 
 StockCall: TypeAlias = (
@@ -296,24 +296,24 @@ VALUE_FIELDS: Final = frozenset({"value", "expected", "replacement", "element", 
 """The fields of stock calls that may hold any value."""
 
 
-def answers_with(call: Call, count: int) -> bool:
+def is_valid_answer_count(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
     if type(call) is Txn:
-        return count == len([step for step in call.micro if type(step) in _ANSWERED])
+        return count == len([step for step in call.micro if type(step) in _STEPS_WITH_ANSWER])
     counts = _ANSWER_COUNTS.get(type(call))
     return counts is None or count in counts
 
 
-def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Micro, Value]]:
+def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[MicroOp, Value]]:
     """Yield each step of a transaction with its answer or ``None``; nothing for other calls."""
     if type(call) is Txn:
         answers = iter(outcome.values if type(outcome) is Ok else ())
         for step in call.micro:
-            yield step, next(answers, None) if type(step) in _ANSWERED else None
+            yield step, next(answers, None) if type(step) in _STEPS_WITH_ANSWER else None
 
 
 # What runs for every operation looks types up, since ``match`` is slow on structs.
-_ANSWERED: Final = frozenset({Read, Send, Poll, ListCommitted})
+_STEPS_WITH_ANSWER: Final = frozenset({Read, Send, Poll, ListCommitted})
 _ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
     **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
     **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),
@@ -337,27 +337,29 @@ def observes(call: Call, outcome: Outcome) -> bool:
         case _ if not outcome.values:
             return False
         case Read() | Txn() | Dequeue() | Increment() | GenerateId():
-            return any(map(_shows, outcome.values))
+            return any(map(_is_nonempty, outcome.values))
         case Contains() | Remove():
-            return any(v is not False and v not in (*NOTHING, UNTOLD) for v in outcome.values)
+            return any(
+                v is not False and v not in (*EMPTY_VALUES, UNREPORTED) for v in outcome.values
+            )
         case Put():
             return True
         case Write() | Append() | Add() | Enqueue() | Release() | Transfer():
             return False
         case _:
-            return any(value is not False and _shows(value) for value in outcome.values)
+            return any(value is not False and _is_nonempty(value) for value in outcome.values)
 
 
-def _shows(value: Value) -> bool:
+def _is_nonempty(value: Value) -> bool:
     """Return whether ``value`` is neither nil nor empty."""
     return bool(value) or value == 0
 
 
-NOTHING: Final[tuple[Value, ...]] = (None, (), "")
+EMPTY_VALUES: Final[tuple[Value, ...]] = (None, (), "")
 """The values that a read returns if the object holds nothing."""
 
 
-def function_of(call: Call | Micro) -> str:
+def function_of(call: Call | MicroOp) -> str:
     """Return the function of a call, as a journal names it: "read", "write" ..."""
     if (stock := _FUNCTIONS.get(type(call))) is not None:
         return stock
@@ -371,7 +373,7 @@ def function_name(kind: type[Call]) -> str:
     return _hyphenate(kind.__name__)
 
 
-_FUNCTIONS: Final = {kind: function_name(kind) for kind in get_args(StockCall | Micro)}
+_FUNCTIONS: Final = {kind: function_name(kind) for kind in get_args(StockCall | MicroOp)}
 
 
 @cache
@@ -400,7 +402,7 @@ def functions_of(call: Call) -> tuple[str, ...]:
     return function_of(call), *sorted(steps)
 
 
-class _TakesValues(StructMeta):
+class _VariadicMeta(StructMeta):
     """Makes ``Ok(*values)`` possible: msgspec allows a struct no ``__init__`` of its own.
 
     Decoders and ``structs.replace`` do not come through here.
@@ -421,7 +423,7 @@ class _TakesValues(StructMeta):
 _construct: Final = StructMeta.__call__
 
 
-class Ok(Struct, metaclass=_TakesValues, frozen=True, gc=False, tag_field="type", tag="ok"):
+class Ok(Struct, metaclass=_VariadicMeta, frozen=True, gc=False, tag_field="type", tag="ok"):
     """The outcome of an operation that took effect exactly once.
 
     It takes one argument for each answered step: ``Ok(5)`` for a read of a register, ``Ok([1, 2])``

@@ -38,7 +38,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.op import Op
-from hearsay.histories.values import quick_identity
+from hearsay.histories.values import fast_value_key
 
 Int64s: TypeAlias = NDArray[np.int64]
 Int32s: TypeAlias = NDArray[np.int32]
@@ -65,7 +65,7 @@ FUNCTIONS: Final = (
 )
 """The function names of all calls; ``Columns.f`` holds indices into this tuple."""
 
-SAMPLES: Final[tuple[Call, ...]] = (
+SAMPLE_CALLS: Final[tuple[Call, ...]] = (
     Read(""),
     Write("", 0),
     CompareAndSet("", 0, 0),
@@ -85,12 +85,12 @@ SAMPLES: Final[tuple[Call, ...]] = (
 )
 """One call of each function, in the order of ``FUNCTIONS``."""
 
-_NUMBER_OF_TYPE: Final = {type(call): number for number, call in enumerate(SAMPLES)}
+_FUNCTION_CODES: Final = {type(call): number for number, call in enumerate(SAMPLE_CALLS)}
 
 OUTCOMES: Final = ("ok", "fail", "info")
 """The tags of all outcomes; ``Columns.outcome`` holds indices into this tuple."""
 
-_NUMBER_OF_OUTCOME: Final = {Ok: 0, Failed: 1, Indeterminate: 2}
+_OUTCOME_CODES: Final = {Ok: 0, Failed: 1, Indeterminate: 2}
 
 NO_VALUE: Final = -1
 
@@ -104,7 +104,7 @@ _ARGUMENTS: Final[Mapping[type[Call], tuple[str, str]]] = {
 }
 """The fields of calls that go to ``Columns.argument`` and ``Columns.expected``; "" for none."""
 
-_NONE: Final = object()
+_MISSING: Final = object()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,11 +164,11 @@ class Columns:
             masks[name] = masks.get(name, False) | (self.f == number)
         return masks
 
-    def only(self, rows: Int64s) -> Columns:
+    def take(self, rows: Int64s) -> Columns:
         """Return a copy with only these ``rows``, which must be ascending.  Cost: O(n log n)."""
-        key, keys = in_order_of_first_use(self.key[rows][:, None])
+        key, keys = factorize(self.key[rows][:, None])
         numbers = np.stack([self.argument[rows], self.expected[rows], self.result[rows]], axis=1)
-        renumbered, values = in_order_of_first_use(numbers)
+        renumbered, values = factorize(numbers)
         return Columns(
             index=self.index[rows],
             invoked=self.invoked[rows],
@@ -186,7 +186,7 @@ class Columns:
         )
 
 
-def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
+def factorize(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
     """Renumber the elements by first occurrence: [[7, 3], [9, 7]] becomes [[0, 1], [2, 0]].
 
     ``NO_VALUE`` stays as it is.
@@ -196,51 +196,55 @@ def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
     """
     flat = numbers.ravel()
     used = flat != NO_VALUE
-    where: Int32s | Int64s = flat[used]
-    if where.max(initial=NO_VALUE) < 2 * flat.size:
-        old = np.arange(where.max(initial=NO_VALUE) + 1)
+    codes: Int32s | Int64s = flat[used]
+    if codes.max(initial=NO_VALUE) < 2 * flat.size:
+        old = np.arange(codes.max(initial=NO_VALUE) + 1)
     else:  # The numbers are sparse: sorting them is cheaper than a table over their range.
-        old, where = np.unique(where, return_inverse=True)
-    first = np.full(old.size, where.size)
+        old, codes = np.unique(codes, return_inverse=True)
+    first = np.full(old.size, codes.size)
     # The last assignment to an entry wins, so assigning in reverse records each number's first use.
-    first[where[::-1]] = np.arange(where.size)[::-1]
-    order = np.argsort(first)[: np.count_nonzero(first < where.size)]
+    first[codes[::-1]] = np.arange(codes.size)[::-1]
+    order = np.argsort(first)[: np.count_nonzero(first < codes.size)]
     new = np.empty(old.size, dtype=np.int32)
     new[order] = np.arange(order.size, dtype=np.int32)
     renumbered = np.full(flat.size, NO_VALUE, dtype=np.int32)
-    renumbered[used] = new[where]
+    renumbered[used] = new[codes]
     return renumbered.reshape(numbers.shape), old[order].tolist()
 
 
 def to_columns(ops: Sequence[Op]) -> Columns:
     """Convert operations to arrays with one row per operation.  Cost: O(n)."""
     keys: dict[str, int] = {}
-    users: dict[str, int] = {}
+    user_functions: dict[str, int] = {}
     count = len(ops)
     f = bytearray()
     key = array("i")
     outcome = bytearray()
-    mentioned: list[object] = []  # For each op: its argument, what it expected, and its result.
+    operands: list[object] = []  # For each op: its argument, what it expected, and its result.
     for op in ops:
-        call, ended = op.call, op.outcome
+        call, op_outcome = op.call, op.outcome
         kind = type(call)
         name = call.key
-        function = _NUMBER_OF_TYPE.get(kind)
+        function = _FUNCTION_CODES.get(kind)
         if function is None:
             name = key_of(call)
-            function = users.setdefault(function_of(call), len(FUNCTIONS) + len(users))
+            function = user_functions.setdefault(
+                function_of(call), len(FUNCTIONS) + len(user_functions)
+            )
             if function > 255:
                 raise MalformedHistory(f"op {op.index}: there are too many kinds of calls")
         key.append(keys.setdefault(name, len(keys)))
         f.append(function)
-        outcome.append(_NUMBER_OF_OUTCOME[type(ended)])
+        outcome.append(_OUTCOME_CODES[type(op_outcome)])
         first, second = _ARGUMENTS.get(kind, ("", ""))
-        mentioned += (
-            getattr(call, first) if first else _NONE,
-            getattr(call, second) if second else _NONE,
-            ended.values[0] if type(ended) is Ok and ended.values and kind is not Txn else _NONE,
+        operands += (
+            getattr(call, first) if first else _MISSING,
+            getattr(call, second) if second else _MISSING,
+            op_outcome.values[0]
+            if type(op_outcome) is Ok and op_outcome.values and kind is not Txn
+            else _MISSING,
         )
-    numbers, values = _numbered(mentioned)
+    numbers, values = _intern_values(operands)
     argument, expected, result = numbers.reshape(count, 3).T.copy()
     return Columns(
         index=np.fromiter((op.index for op in ops), np.int64, count),
@@ -255,26 +259,26 @@ def to_columns(ops: Sequence[Op]) -> Columns:
         result=result,
         keys=tuple(keys),
         values=values,
-        functions=(*FUNCTIONS, *users),
+        functions=(*FUNCTIONS, *user_functions),
     )
 
 
-def _numbered(mentioned: list[Any]) -> tuple[Int32s, tuple[Value, ...]]:
+def _intern_values(operands: list[Any]) -> tuple[Int32s, tuple[Value, ...]]:
     """Number the distinct values by first appearance; return each one's number, and the values."""
     numbers: dict[Hashable, int] = {}
     values: list[Value] = []
 
     def number(value: Any) -> int:
-        name = quick_identity(value)
+        name = fast_value_key(value)
         if name not in numbers:
             numbers[name] = len(values)
             values.append(value)
         return numbers[name]
 
-    found = [NO_VALUE if value is _NONE else number(value) for value in mentioned]
+    found = [NO_VALUE if value is _MISSING else number(value) for value in operands]
     return np.array(found, dtype=np.int32), tuple(values)
 
 
-def outcome_number(outcome: Outcome) -> int:
+def outcome_code(outcome: Outcome) -> int:
     """Return the index of the outcome in ``OUTCOMES``."""
-    return _NUMBER_OF_OUTCOME[type(outcome)]
+    return _OUTCOME_CODES[type(outcome)]

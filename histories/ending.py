@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from hearsay.histories.call import Call, Micro, Ok, Read, Txn, Value
+from hearsay.histories.call import Call, MicroOp, Ok, Read, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 
-def has_ending(history: History) -> bool:
+def marks_final_reads(history: History) -> bool:
     """Return whether the history says which reads are final: it is a run's, or marks them."""
     return history.last_reads_from > 0 or any(op.final for op in history.ops)
 
 
-def final_reads(reads: Iterable[Op], history: History, *, is_ending_known: bool) -> list[Op]:
+def final_reads(reads: Iterable[Op], history: History, *, are_marked: bool) -> list[Op]:
     """Return the final ones among the answered ``reads`` of one key, given in order of invocation.
 
     In a run, that is each node's last read since ``History.last_reads_from``. In a file, it is
@@ -22,9 +22,9 @@ def final_reads(reads: Iterable[Op], history: History, *, is_ending_known: bool)
     invoked last, as in Jepsen.
 
     Args:
-        is_ending_known: The result of ``has_ending`` for the whole history.
+        are_marked: The result of ``marks_final_reads`` for the whole history.
     """
-    if not is_ending_known:
+    if not are_marked:
         return list(reads)[-1:]
     if not history.last_reads_from:
         return [op for op in reads if op.final]
@@ -42,7 +42,7 @@ def final_reads_by_key(history: History) -> frozenset[tuple[str, int]]:
 
     The key "x" of a transaction on the store "s" is "s/x", as in ``TxnColumns``.
     """
-    if not has_ending(history):
+    if not marks_final_reads(history):
         return frozenset()
     reads: dict[str, list[Op]] = {}
     for op in history.ops:
@@ -51,12 +51,12 @@ def final_reads_by_key(history: History) -> frozenset[tuple[str, int]]:
             reads.setdefault(prefix + key, []).append(op)
     return frozenset(
         (key, op.index)
-        for key, of_key in reads.items()
-        for op in final_reads(of_key, history, is_ending_known=True)
+        for key, key_reads in reads.items()
+        for op in final_reads(key_reads, history, are_marked=True)
     )
 
 
-def steps_of(call: Call) -> tuple[Call | Micro, ...]:
+def steps_of(call: Call) -> tuple[Call | MicroOp, ...]:
     """Return the steps of a transaction; any other call is its own only step."""
     return call.micro if type(call) is Txn else (call,)
 

@@ -34,12 +34,12 @@ class MalformedHistory(HistoryError, ValueError):
         op: int | None = None,
     ) -> None:
         at = [f"{what} {number}" for what, number in (("line", line), ("column", column)) if number]
-        place = [
+        location = [
             *([file] if file else []),
             *([", ".join(at)] if at else []),
             *([f"field {field!r}"] if field else []),
         ]
-        super().__init__(": ".join([*place, " ".join(problem.split())]))
+        super().__init__(": ".join([*location, " ".join(problem.split())]))
         self.problem = problem
         self.file = file
         self.line = line
@@ -48,7 +48,7 @@ class MalformedHistory(HistoryError, ValueError):
         self.op = op
 
 
-class NotAValue(HistoryError, TypeError):
+class UnsupportedValue(HistoryError, TypeError):
     """A call or a value of the user's cannot be recorded."""
 
 

@@ -21,15 +21,21 @@ from hearsay.histories.call import (
     Ok,
     Outcome,
     Value,
-    answers_with,
+    is_valid_answer_count,
     key_of,
     observes,
 )
-from hearsay.histories.errors import MalformedHistory, NotAValue
+from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
 from hearsay.histories.table import to_frame
-from hearsay.histories.time_units import guess_unit, in_nanoseconds
-from hearsay.histories.values import freeze_call, freeze_outcome, identity, respelling, unwrap
+from hearsay.histories.time_units import guess_unit, to_nanos
+from hearsay.histories.values import (
+    freeze_call,
+    freeze_outcome,
+    unpack_answers,
+    unpacking_hint,
+    value_key,
+)
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns, Int64s
@@ -98,7 +104,7 @@ class History:
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
     one of our runs; see ``hearsay.histories.ending``.
 
-    ``initial`` is what the objects held before the first operation; see ``with_beginning``.
+    ``initial`` is what the objects held before the first operation; see ``with_initial_state``.
     """
 
     ops: tuple[Op, ...]
@@ -114,7 +120,7 @@ class History:
         return iter(self.ops)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "ops", _with_whole_times(self.ops))
+        object.__setattr__(self, "ops", _with_integer_times(self.ops))
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:
@@ -127,8 +133,8 @@ class History:
                 invocations are not in time order, a process has two calls open at once, or an
                 answer has the wrong number of values for its call.
         """
-        history = cls(tuple(map(_frozen, ops)), tuple(faults))
-        _require_laws(history.ops)
+        history = cls(tuple(map(_freeze_op, ops)), tuple(faults))
+        _check_invariants(history.ops)
         return history
 
     @property
@@ -156,7 +162,7 @@ class History:
         parts: dict[Hashable, list[Op]] = {}
         for op in self.ops:
             key = op.call.key
-            parts.setdefault(key if type(key) is str else identity(key), []).append(op)
+            parts.setdefault(key if type(key) is str else value_key(key), []).append(op)
         named: dict[str, History] = {}
         for key, ops in parts.items():
             name = key_of(ops[0].call)
@@ -227,17 +233,17 @@ class History:
         return columns
 
 
-def _frozen(op: Op) -> Op:
+def _freeze_op(op: Op) -> Op:
     try:
         call = freeze_call(op.call)
         outcome = freeze_outcome(op.outcome) if isinstance(op.outcome, Ok) else op.outcome
-    except NotAValue as error:
+    except UnsupportedValue as error:
         raise MalformedHistory(f"op {op.index}: {error}", op=op.index) from error
     is_same = call is op.call and outcome is op.outcome
     return op if is_same else replace_fields(op, call=call, outcome=outcome)
 
 
-def _with_whole_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
+def _with_integer_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
     """Return ``ops`` with times in whole nanoseconds; arrays would cut fractions off.
 
     Raises:
@@ -247,18 +253,22 @@ def _with_whole_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
         return ops
     for op in ops:
         if not -math.inf < op.invoked < FOREVER or not op.completed >= op.invoked:
-            raise _broken(op, "completed", f"is {op.completed}, but the op began at {op.invoked}")
+            raise _op_error(op, "completed", f"is {op.completed}, but the op began at {op.invoked}")
     times = [time for op in ops for time in (op.invoked, op.completed) if time < FOREVER]
-    whole = dict(zip(times, in_nanoseconds(times, guess_unit(times) or "s"), strict=True))
+    nanos_by_time = dict(zip(times, to_nanos(times, guess_unit(times) or "s"), strict=True))
     return tuple(
-        replace_fields(op, invoked=whole[op.invoked], completed=whole.get(op.completed, FOREVER))
+        replace_fields(
+            op,
+            invoked=nanos_by_time[op.invoked],
+            completed=nanos_by_time.get(op.completed, FOREVER),
+        )
         for op in ops
     )
 
 
-def _require_laws(ops: Sequence[Op]) -> None:
+def _check_invariants(ops: Sequence[Op]) -> None:
     latest = Nanos(0)
-    free_from: dict[ProcessId, Nanos] = {}
+    last_completed: dict[ProcessId, Nanos] = {}
     for position, op in enumerate(ops):
         if op.index != position:
             raise MalformedHistory(
@@ -266,33 +276,37 @@ def _require_laws(ops: Sequence[Op]) -> None:
                 field="index",
             )
         if op.invoked < latest:
-            raise _broken(
+            raise _op_error(
                 op, "invoked", f"is {op.invoked}, earlier than the previous op's {latest}"
             )
         latest = op.invoked
         if not op.invoked <= op.completed <= FOREVER:
-            raise _broken(
+            raise _op_error(
                 op, "completed", f"is {op.completed}, but the op was invoked at {op.invoked}"
             )
         if not 0 <= op.process <= _PROCESS_MAX:
-            raise _broken(op, "process", f"is {op.process}, which is not a valid process number")
+            raise _op_error(op, "process", f"is {op.process}, which is not a valid process number")
         if (op.completed == FOREVER) != isinstance(op.outcome, Indeterminate):
-            raise _broken(
+            raise _op_error(
                 op, "completed", "must be FOREVER if and only if the outcome is indeterminate"
             )
-        free = free_from.get(op.process, latest)
-        if free == FOREVER:
-            raise _broken(op, "process", f"{op.process} calls again after an indeterminate op")
-        if op.invoked < free:
-            raise _broken(
-                op, "process", f"{op.process} already has an op in flight until time {free}"
+        busy_until = last_completed.get(op.process, latest)
+        if busy_until == FOREVER:
+            raise _op_error(op, "process", f"{op.process} calls again after an indeterminate op")
+        if op.invoked < busy_until:
+            raise _op_error(
+                op, "process", f"{op.process} already has an op in flight until time {busy_until}"
             )
-        free_from[op.process] = op.completed
-        if isinstance(op.outcome, Ok) and not answers_with(op.call, len(op.outcome.values)):
+        last_completed[op.process] = op.completed
+        if isinstance(op.outcome, Ok) and not is_valid_answer_count(
+            op.call, len(op.outcome.values)
+        ):
             problem = f"has the wrong number of values for this call: {len(op.outcome.values)}"
-            meant = unwrap(op.call, op.outcome)
-            raise _broken(op, "values", f"{problem}; {respelling(meant)}" if meant else problem)
+            unwrapped = unpack_answers(op.call, op.outcome)
+            raise _op_error(
+                op, "values", f"{problem}; {unpacking_hint(unwrapped)}" if unwrapped else problem
+            )
 
 
-def _broken(op: Op, field: str, problem: str) -> MalformedHistory:
+def _op_error(op: Op, field: str, problem: str) -> MalformedHistory:
     return MalformedHistory(f"op {op.index}: {field} {problem}", field=field, op=op.index)

@@ -18,27 +18,27 @@ from typing import Final, Self, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, JournalHeader
 from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
 from hearsay.histories.json_values import convert, to_json
-from hearsay.histories.validation import misfit_of
+from hearsay.histories.validation import parse_validation_error
 
 LINE_BYTES_MAX: Final = 16 * 2**20
 """Longer lines are refused, so that an untrusted file cannot fill the memory."""
 
 _BLOCK_BYTES: Final = 2**16
-_QUOTED_MAX: Final = 60
+_QUOTED_CHARS_MAX: Final = 60
 
 
 _ENCODER: Final = msgspec.json.Encoder()
-_EVENTS: Final[msgspec.json.Decoder[Event]] = msgspec.json.Decoder(Event)
+_EVENT_DECODER: Final[msgspec.json.Decoder[Event]] = msgspec.json.Decoder(Event)
 
 
 class JournalWriter:
-    """A writer that creates a journal file and appends events to it, beginning with ``opened``.
+    """A writer that creates a journal file and appends events to it, beginning with ``header``.
 
     When ``write`` returns, the operating system has the line: it survives a SIGKILL of this
     process, but not a power loss.  After a write has failed all later ones fail too, so only the
@@ -49,7 +49,7 @@ class JournalWriter:
             cannot be written (``write``).
     """
 
-    def __init__(self, path: Path, opened: Opened = Opened()) -> None:  # noqa: B008  It is frozen.
+    def __init__(self, path: Path, header: JournalHeader = JournalHeader()) -> None:  # noqa: B008  It is frozen.
         self._path = path
         self._failure: str | None = None
         try:
@@ -57,7 +57,7 @@ class JournalWriter:
             self._descriptor = os.open(path, flags, 0o644)
         except OSError as error:
             raise UnwritableHistory(str(path), error.strerror or str(error)) from error
-        self.write(opened)
+        self.write(header)
 
     def write(self, *events: Event) -> None:
         """Append each event as a line, all with one system call.  Raises UnwritableHistory."""
@@ -100,17 +100,17 @@ class Journal:
     """The contents of a journal.
 
     Attributes:
-        events: ``events[i]`` is line ``i + 1``.  The first is always ``Opened``.  An empty file has
+        events: ``events[i]`` is line ``i + 1``.  The first is always ``JournalHeader``.  An empty file has
             none.
         torn: Describes the unfinished last line, which was left out; ``None`` if there is none.
         file: The path that it was read from, for messages.
-        unused: The name of each field that no event has, once for each time that it occurs.
+        unknown_fields: The name of each field that no event has, once for each time that it occurs.
     """
 
     events: tuple[Event, ...]
     torn: str | None
     file: str
-    unused: tuple[str, ...] = ()
+    unknown_fields: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +130,7 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
-        MalformedHistory: A complete line is not an event, the first line is not an ``Opened``
+        MalformedHistory: A complete line is not an event, the first line is not an ``JournalHeader``
             event, or a newer version of Hearsay wrote the file. The error says where.
     """
     file = str(path)
@@ -139,19 +139,19 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
     torn: str | None = None
     for block in _blocks(path):
         progress(len(block))
-        if events and (plain := _plain_events(block)):
+        if events and (plain := _decode_block_fast(block)):
             events += plain
             continue
         for number, line in _lines(block, file, len(events) + 1):
             if not line.endswith(b"\n"):
-                torn = torn_line(number, line)
+                torn = describe_torn_line(number, line)
                 break
             if number == 1:
                 _require_schema(line, file)
-            event, unknown = decoded(_decode_event, line, file, number)
+            event, unknown = decode_line(_decode_event, line, file, number)
             events.append(event)
             unused += unknown
-            if (number == 1) != isinstance(events[-1], Opened):
+            if (number == 1) != isinstance(events[-1], JournalHeader):
                 raise MalformedHistory(
                     "the event 'opened' must be on the first line, and only there",
                     file=file,
@@ -161,22 +161,22 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
     return Journal(tuple(events), torn, file, tuple(unused))
 
 
-def _unused(line: bytes, kept: bytes) -> Iterable[str]:
-    if line.startswith(kept):
+def _unknown_fields(line: bytes, reencoded: bytes) -> Iterable[str]:
+    if line.startswith(reencoded):
         return ()
-    return _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
+    return _dropped_fields(msgspec.json.decode(line), msgspec.json.decode(reencoded))
 
 
-def _lost(written: object, kept: object) -> Iterator[str]:
-    if isinstance(written, dict) and isinstance(kept, dict):
+def _dropped_fields(written: object, reencoded: object) -> Iterator[str]:
+    if isinstance(written, dict) and isinstance(reencoded, dict):
         for name, value in written.items():
-            if name in kept:
-                yield from _lost(value, kept[name])
+            if name in reencoded:
+                yield from _dropped_fields(value, reencoded[name])
             elif value not in (None, "", []):  # The encoder omits some fields that are empty.
                 yield name
-    elif isinstance(written, list) and isinstance(kept, list):
-        for pair in zip(written, kept, strict=False):
-            yield from _lost(*pair)
+    elif isinstance(written, list) and isinstance(reencoded, list):
+        for pair in zip(written, reencoded, strict=False):
+            yield from _dropped_fields(*pair)
 
 
 def read_trace(path: Path) -> Trace:
@@ -191,8 +191,8 @@ def read_trace(path: Path) -> Trace:
     events: list[NodeEvent] = []
     for number, line in numbered_lines(path):
         if not line.endswith(b"\n"):
-            return Trace(tuple(events), torn_line(number, line), file)
-        events.append(decoded(decoder.decode, line, file, number))
+            return Trace(tuple(events), describe_torn_line(number, line), file)
+        events.append(decode_line(decoder.decode, line, file, number))
     return Trace(tuple(events), None, file)
 
 
@@ -215,7 +215,7 @@ def read_polls(path: Path) -> Iterator[NodePoll]:
     decoder: msgspec.json.Decoder[NodePoll] = msgspec.json.Decoder(NodePoll)
     for number, line in numbered_lines(path):
         if line.endswith(b"\n"):
-            yield decoded(decoder.decode, line, str(path), number)
+            yield decode_line(decoder.decode, line, str(path), number)
 
 
 def numbered_lines(path: Path) -> Iterator[tuple[int, bytes]]:
@@ -261,12 +261,12 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
     """Return the event in ``line``, and the names of the fields that no event has."""
     event: Event
     try:
-        event = _EVENTS.decode(line)
-        kept = _ENCODER.encode(event)
+        event = _EVENT_DECODER.decode(line)
+        reencoded = _ENCODER.encode(event)
     except msgspec.ValidationError:  # Users' calls and nested values take the slow way.
         event = convert(msgspec.json.decode(line), Event)
-        kept = encode_event(event)
-    return event, _unused(line, kept)
+        reencoded = encode_event(event)
+    return event, _unknown_fields(line, reencoded)
 
 
 def _blocks(path: Path) -> Iterator[bytes]:
@@ -290,30 +290,32 @@ def _lines(block: bytes, file: str, first: int) -> Iterator[tuple[int, bytes]]:
         yield number, line
 
 
-def _plain_events(block: bytes) -> list[Event] | None:
+def _decode_block_fast(block: bytes) -> list[Event] | None:
     """Return the events of ``block`` if it is spelled exactly as Hearsay would write them.
 
     Nothing in it can then be wrong or unused, and reading it at once is much faster.
     """
     try:
-        events = _EVENTS.decode_lines(block)
+        events = _EVENT_DECODER.decode_lines(block)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
     is_plain = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
-    return events if is_plain and Opened not in map(type, events) else None
+    return events if is_plain and JournalHeader not in map(type, events) else None
 
 
 EventType = TypeVar("EventType")
 
 
-def decoded(decode: Callable[[bytes], EventType], line: bytes, file: str, number: int) -> EventType:
+def decode_line(
+    decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
+) -> EventType:
     """Return ``decode(line)``; raise ``MalformedHistory``, with the place, if msgspec objects."""
     try:
         return decode(line)
     except msgspec.ValidationError as error:
-        field, problem = misfit_of(error)
-        place = ".".join(map(str, field)) or None
-        raise MalformedHistory(problem, file=file, line=number, field=place) from error
+        field, problem = parse_validation_error(error)
+        field_path = ".".join(map(str, field)) or None
+        raise MalformedHistory(problem, file=file, line=number, field=field_path) from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedHistory(
             f"not JSON: {error}: {_quoted(line)}", file=file, line=number
@@ -341,11 +343,11 @@ def _require_schema(line: bytes, file: str) -> None:
         )
 
 
-def torn_line(number: int, line: bytes) -> str:
+def describe_torn_line(number: int, line: bytes) -> str:
     """Describe an unfinished last line, for ``Journal.torn``."""
     return f"line {number} is incomplete and was left out: {_quoted(line)}"
 
 
 def _quoted(line: bytes) -> str:
     text = line.rstrip(b"\n").decode("utf-8", "backslashreplace")
-    return ascii(text if len(text) <= _QUOTED_MAX else text[:_QUOTED_MAX] + "...")
+    return ascii(text if len(text) <= _QUOTED_CHARS_MAX else text[:_QUOTED_CHARS_MAX] + "...")

@@ -39,7 +39,7 @@ def to_json(value: Any) -> Any:
     """Return a value, a call, or a struct that holds such, in a form that msgspec encodes exactly.
 
     Raises:
-        NotAValue: Some part of it cannot be recorded.
+        UnsupportedValue: Some part of it cannot be recorded.
     """
     if (kind := type(value)) in _PLAIN:
         return value
@@ -59,12 +59,12 @@ def to_json(value: Any) -> Any:
             fields = {name: to_json(part) for name, part in fields_of(value).items()}
             return {"f": function_of(value), "fields": fields}
         case _:
-            return _tagged(freeze(value))
+            return _encode_tagged(freeze(value))
 
 
 def from_json(data: Any) -> Value:
     """Return the frozen value that ``to_json`` wrote as ``data``.  Raises ValueError, TypeError."""
-    return freeze(_untagged(data))  # type: ignore[no-any-return]
+    return freeze(_decode_tagged(data))  # type: ignore[no-any-return]
 
 
 def convert(data: Any, kind: Any) -> Any:
@@ -76,9 +76,9 @@ def convert(data: Any, kind: Any) -> Any:
     Raises:
         msgspec.ValidationError: ``data`` is not a ``kind``.
     """
-    checked = msgspec.convert(_with_stand_ins(data), kind)
+    checked = msgspec.convert(_with_placeholders(data), kind)
     try:
-        return _with_values(checked, data)
+        return _restore_values(checked, data)
     except (ValueError, TypeError) as error:
         raise msgspec.ValidationError(f"a value is malformed: {error}") from error
 
@@ -88,7 +88,7 @@ def _each_to_json(parts: Any) -> Any:
     return parts if all(map(is_, written, parts)) else written
 
 
-def _tagged(value: Any) -> Any:
+def _encode_tagged(value: Any) -> Any:
     match value:
         case bytes():
             return {"$bytes": value.hex()}
@@ -106,52 +106,54 @@ def _tagged(value: Any) -> Any:
             return value
 
 
-def _untagged(data: Any) -> Any:
+def _decode_tagged(data: Any) -> Any:
     match data:
         case list():
-            return list(map(_untagged, data))
+            return list(map(_decode_tagged, data))
         case {"$bytes": text, **others} if not others:
             return bytes.fromhex(text)
         case {"$set": parts, **others} if not others:
             return frozenset(map(from_json, parts))
         case {"$dict": pairs, **others} if not others:
-            return {from_json(key): _untagged(part) for key, part in pairs}
+            return {from_json(key): _decode_tagged(part) for key, part in pairs}
         case {"$float": text, **others} if not others:
             return float(text)
         case dict():
-            return {key: _untagged(part) for key, part in data.items()}
+            return {key: _decode_tagged(part) for key, part in data.items()}
         case _:
             return data
 
 
-def _with_stand_ins(data: Any) -> Any:
+def _with_placeholders(data: Any) -> Any:
     match data:
         case {"f": str(), "fields": dict()} if "key" not in data:
             return {"f": "read", "key": ""}
         case {"type": "ok", "values": list()}:
             return {"type": "ok"}
         case dict():
-            return {k: None if k in VALUE_FIELDS else _with_stand_ins(v) for k, v in data.items()}
+            return {
+                k: None if k in VALUE_FIELDS else _with_placeholders(v) for k, v in data.items()
+            }
         case list():
-            return list(map(_with_stand_ins, data))
+            return list(map(_with_placeholders, data))
         case _:
             return data
 
 
-def _with_values(checked: Any, data: Any) -> Any:
+def _restore_values(checked: Any, data: Any) -> Any:
     match checked:
         case Call() if "key" not in data:
             return StoredCall(
-                data["f"], freeze({k: _untagged(v) for k, v in data["fields"].items()})
+                data["f"], freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
             )
         case Ok():
             return Ok(*map(from_json, data.get("values", ())))
         case Txn(key=key, micro=micro):
             if any("key" not in step for step in data["micro"]):
                 raise ValueError("a step of a transaction must be a stock call")
-            return Txn(key, tuple(map(_with_values, micro, data["micro"])))
+            return Txn(key, tuple(map(_restore_values, micro, data["micro"])))
         case tuple():
-            return tuple(map(_with_values, checked, data))
+            return tuple(map(_restore_values, checked, data))
         case Struct():
             names = (name for name in checked.__struct_fields__ if name in data)
             return structs.replace(checked, **{name: _field(checked, name, data) for name in names})
@@ -162,4 +164,4 @@ def _with_values(checked: Any, data: Any) -> Any:
 def _field(checked: Struct, name: str, data: Any) -> Any:
     if name in VALUE_FIELDS:
         return from_json(data[name])
-    return _with_values(getattr(checked, name), data[name])
+    return _restore_values(getattr(checked, name), data[name])

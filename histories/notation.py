@@ -26,7 +26,7 @@ from typing import Final, TypeAlias, assert_never
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Acquire,
     Add,
     Append,
@@ -41,7 +41,7 @@ from hearsay.histories.call import (
     Increment,
     Indeterminate,
     ListCommitted,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -59,20 +59,20 @@ from hearsay.histories.call import (
     key_of,
 )
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import are_ints, same
+from hearsay.histories.values import are_ints, strict_equal
 
-Clock: TypeAlias = Callable[[Nanos], str]
+TimeFormatter: TypeAlias = Callable[[Nanos], str]
 """A function that formats a time as text."""
 
-Describe: TypeAlias = Callable[[object], str]
+ValueFormatter: TypeAlias = Callable[[object], str]
 """A function that prints a value, in full or abridged."""
 
-_COUNTED_MAX: Final = 10_000
-_COUNTED_MAX_PER_OP: Final = 20
+_LOGICAL_TIME_MAX: Final = 10_000
+_LOGICAL_TIME_PER_OP: Final = 20
 """A threshold for guessing whether a history's times are nanoseconds or just 0, 1, 2, ...
 
 We make up the latter for a file without timestamps. The times of n operations are taken to be made
-up if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``.
+up if all are below ``_LOGICAL_TIME_MAX + n * _LOGICAL_TIME_PER_OP``.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
@@ -101,7 +101,7 @@ def describe_value(value: object) -> str:
             return repr(value)
 
 
-def describe_call(call: Call | Micro) -> str:
+def describe_call(call: Call | MicroOp) -> str:
     """Return a call as ``write k7 3``, ``cas k7 2 -> 5`` or ``txn { read x; append y 3 }``.
 
     A user's call is its function and the values of its fields: ``rename a b``.
@@ -146,7 +146,9 @@ def describe_key(key: str) -> str:
     return key if _PLAIN_KEY.fullmatch(key) else json.dumps(key)
 
 
-def describe_outcome(call: Call, outcome: Outcome, describe: Describe = describe_value) -> str:
+def describe_outcome(
+    call: Call, outcome: Outcome, describe: ValueFormatter = describe_value
+) -> str:
     """Return an outcome as text, such as ``-> 3``, ``ok`` or ``failed (why)``.
 
     A compare-and-set gives ``swapped``, or ``saw 3`` if it found another value.  ``describe``
@@ -163,11 +165,11 @@ def describe_outcome(call: Call, outcome: Outcome, describe: Describe = describe
             assert_never(outcome)
 
 
-def _describe_answers(call: Call, values: tuple[Value, ...], describe: Describe) -> str:
-    if values == (UNTOLD,) and isinstance(call, CompareAndSet | Remove):
+def _describe_answers(call: Call, values: tuple[Value, ...], describe: ValueFormatter) -> str:
+    if values == (UNREPORTED,) and isinstance(call, CompareAndSet | Remove):
         return "mismatch" if isinstance(call, CompareAndSet) else "ok"
     if isinstance(call, CompareAndSet) and len(values) == 1:
-        swapped = same(values[0], call.expected)
+        swapped = strict_equal(values[0], call.expected)
         return "swapped" if swapped else f"saw {describe_value(values[0])}"
     if values:
         return f"-> {' | '.join(map(describe, values))}"
@@ -178,7 +180,9 @@ def _parenthesis(reason: str) -> str:
     return f" ({' '.join(reason.split())})" if reason.strip() else ""
 
 
-def describe_op(op: Op, clock: Clock | None = None, describe: Describe = describe_value) -> str:
+def describe_op(
+    op: Op, format_time: TimeFormatter | None = None, describe: ValueFormatter = describe_value
+) -> str:
     """Return an operation as one line, as in ``process 4: read k7 -> 3 [1.204 s, 1.209 s]``.
 
     The node that was asked is named if it is known: ``process 4 at n1: read k7 -> 3 ...``.  Times
@@ -186,22 +190,22 @@ def describe_op(op: Op, clock: Clock | None = None, describe: Describe = describ
 
     Args:
         op: The operation to print.
-        clock: Formats the times; by default ``clock_for([op])``.
+        format_time: Formats the times; by default ``time_formatter_for([op])``.
         describe: Prints each value of the answer.
     """
-    clock = clock or clock_for([op])
+    format_time = format_time or time_formatter_for([op])
     outcome = describe_outcome(op.call, op.outcome, describe)
-    joint = " " if outcome.startswith("->") else ": "
-    what, clock = ("events ", str) if clock is event_number else ("", clock)
-    ended = "?" if op.completed == FOREVER else clock(op.completed)
+    separator = " " if outcome.startswith("->") else ": "
+    what, format_time = ("events ", str) if format_time is event_number else ("", format_time)
+    ended = "?" if op.completed == FOREVER else format_time(op.completed)
     where = f" at {op.node}" if op.node else ""
     return (
-        f"process {op.process}{where}: {describe_call(op.call)}{joint}{outcome}"
-        f"  [{what}{clock(op.invoked)}, {ended}]"
+        f"process {op.process}{where}: {describe_call(op.call)}{separator}{outcome}"
+        f"  [{what}{format_time(op.invoked)}, {ended}]"
     )
 
 
-def clock_for(ops: Iterable[Op]) -> Clock:
+def time_formatter_for(ops: Iterable[Op]) -> TimeFormatter:
     """Return the shortest time format that keeps the times of these operations distinct.
 
     The result prints seconds with 3, 6 or 9 decimals. If all times are too small to be real
@@ -209,23 +213,23 @@ def clock_for(ops: Iterable[Op]) -> Clock:
     """
     known = tuple(ops)
     last = max((op.index for op in known), default=0)
-    return clock_for_times((time for op in known for time in (op.invoked, op.completed)), last)
+    return formatter_for_times((time for op in known for time in (op.invoked, op.completed)), last)
 
 
-def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
-    """Return the shortest time format that keeps ``moments`` distinct, ignoring ``FOREVER``.
+def formatter_for_times(timestamps: Iterable[Nanos], last: int) -> TimeFormatter:
+    """Return the shortest time format that keeps ``timestamps`` distinct, ignoring ``FOREVER``.
 
     ``last`` is the largest index of the operations that the moments belong to. If the moments are
     not much larger than that index, they merely count events (the file had no times), and are shown
     as plain numbers.
     """
-    times = {time for time in moments if time != FOREVER}
-    if max(times, default=0) < _COUNTED_MAX + _COUNTED_MAX_PER_OP * last:
+    times = {time for time in timestamps if time != FOREVER}
+    if max(times, default=0) < _LOGICAL_TIME_MAX + _LOGICAL_TIME_PER_OP * last:
         return event_number
     for decimals in (3, 6):
         if len({round(time, decimals - 9) for time in times}) == len(times):
-            return _seconds(decimals)
-    return _seconds(9)
+            return _seconds_formatter(decimals)
+    return _seconds_formatter(9)
 
 
 def event_number(time: Nanos) -> str:
@@ -233,9 +237,9 @@ def event_number(time: Nanos) -> str:
     return f"event {time}"
 
 
-def _seconds(decimals: int) -> Clock:
-    def clock(time: Nanos) -> str:
+def _seconds_formatter(decimals: int) -> TimeFormatter:
+    def format_time(time: Nanos) -> str:
         whole, rest = divmod(round(time, decimals - 9), SECOND)
         return f"{whole}.{rest:09d}"[: decimals - 9 or None] + " s"
 
-    return clock
+    return format_time

@@ -8,9 +8,9 @@ from collections.abc import Callable
 from typing import Final
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.base.spelling import choose_from
+from hearsay.base.spelling import suggest_choices
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Acquire,
     Add,
     Append,
@@ -25,7 +25,7 @@ from hearsay.histories.call import (
     Increment,
     Indeterminate,
     ListCommitted,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -39,7 +39,7 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
-    answers_with,
+    is_valid_answer_count,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
@@ -78,7 +78,7 @@ _LINE: Final = re.compile(
 _TOKEN: Final = re.compile(r"""\s*("(?:[^"\\]|\\.)*"|->|[:;,|{}\[\]]|[^\s":;,|{}\[\]]+)""")
 _ENDS_CALL: Final = frozenset({"", ":", ";", "}", "["})
 _PUNCTUATION: Final = _ENDS_CALL | {",", "|", "{", "]", "->"}
-_REFUSED: Final = re.compile(r"\s*:\s*(?P<word>failed|unknown)(?:\s*\((?P<reason>.*)\))?\s*")
+_ERROR_OUTCOME: Final = re.compile(r"\s*:\s*(?P<word>failed|unknown)(?:\s*\((?P<reason>.*)\))?\s*")
 
 
 def _parse_op(line: str, number: int) -> Op:
@@ -87,7 +87,7 @@ def _parse_op(line: str, number: int) -> Op:
         raise MalformedHistory(
             "must have the form 'process: call outcome [invoked, completed]'", line=number
         )
-    reader = _Reader(parts["what"], number)
+    reader = _Parser(parts["what"], number)
     call = reader.call()
     return Op(
         index=0,
@@ -100,13 +100,13 @@ def _parse_op(line: str, number: int) -> Op:
     )
 
 
-class _Reader:
+class _Parser:
     """A parser that reads a call and then its outcome from one text, token by token."""
 
     def __init__(self, text: str, line: int) -> None:
         self._text = text
         self._line = line
-        self._at = 0
+        self._offset = 0
 
     def call(self) -> Call:
         f = self._take()
@@ -120,15 +120,15 @@ class _Reader:
         return call
 
     def outcome(self, call: Call) -> Outcome:
-        refused = _REFUSED.fullmatch(self._text, self._at)
-        if refused is not None:
-            reason = refused["reason"] or ""
-            return Failed(reason) if refused["word"] == "failed" else Indeterminate(reason)
-        words = self._take() if self._peek() else ""
-        if words == ":":
-            words = self._take()
+        error_match = _ERROR_OUTCOME.fullmatch(self._text, self._offset)
+        if error_match is not None:
+            reason = error_match["reason"] or ""
+            return Failed(reason) if error_match["word"] == "failed" else Indeterminate(reason)
+        token = self._take() if self._peek() else ""
+        if token == ":":
+            token = self._take()
         values: tuple[Value, ...] = ()
-        match words, call:
+        match token, call:
             case "->", _:
                 values = self._answers()
             case "swapped", CompareAndSet(expected=expected):
@@ -136,31 +136,31 @@ class _Reader:
             case "saw", CompareAndSet():
                 values = (self._value(),)
             case ("mismatch", CompareAndSet()) | ("ok", Remove()):
-                values = (UNTOLD,)
+                values = (UNREPORTED,)
             case "nothing", Dequeue():
                 pass
-            case "" | "ok", _ if answers_with(call, 0):
+            case "" | "ok", _ if is_valid_answer_count(call, 0):
                 pass
             case _:
-                raise self._no_outcome(words, call)
-        if self._peek() or not answers_with(call, len(values)):
-            raise self._no_outcome(self._peek() or words, call)
+                raise self._outcome_error(token, call)
+        if self._peek() or not is_valid_answer_count(call, len(values)):
+            raise self._outcome_error(self._peek() or token, call)
         return Ok(*values)
 
     # --- calls -------------------------------------------------------------------
 
-    def _simple_call(self, f: str) -> Call | Micro:
+    def _simple_call(self, f: str) -> Call | MicroOp:
         if f not in _CALLS:
-            problem = f"no call is named {f!r}; {choose_from(f, _CALLS)}"
+            problem = f"no call is named {f!r}; {suggest_choices(f, _CALLS)}"
             raise MalformedHistory(problem, line=self._line, field="call")
         key = self._key(f)
         arguments: list[Scalar] = []
         while self._peek() not in {"", ":", ";", "}", "["} and not self._begins_answer(
             f, arguments
         ):
-            word = self._take()
-            if word != "->":
-                arguments.append(self._scalar(word))
+            token = self._take()
+            if token != "->":
+                arguments.append(self._scalar(token))
         match f, arguments:
             case "read", []:
                 return Read(key)
@@ -210,7 +210,7 @@ class _Reader:
 
     def _txn(self) -> Txn:
         store = "" if self._peek() == "{" else self._key("txn")
-        steps: list[Micro] = []
+        steps: list[MicroOp] = []
         separator = self._take()
         if separator != "{":
             raise MalformedHistory(
@@ -218,7 +218,7 @@ class _Reader:
             )
         while separator != "}" and self._peek() != "}":
             step = self._simple_call(self._take())
-            if not isinstance(step, Micro):
+            if not isinstance(step, MicroOp):
                 problem = f"{describe_call(step)!r} cannot be a step of a transaction"
                 raise MalformedHistory(problem, line=self._line, field="call")
             steps.append(step)
@@ -234,21 +234,21 @@ class _Reader:
     # --- tokens ------------------------------------------------------------------
 
     def _peek(self) -> str:
-        token = _TOKEN.match(self._text, self._at)
+        token = _TOKEN.match(self._text, self._offset)
         return "" if token is None else token[1]
 
     def _take(self) -> str:
-        token = _TOKEN.match(self._text, self._at)
+        token = _TOKEN.match(self._text, self._offset)
         if token is None:
             return ""
-        self._at = token.end()
+        self._offset = token.end()
         return token[1]
 
     def _key(self, f: str) -> str:
-        word = self._take()
-        if word in _PUNCTUATION:
+        token = self._take()
+        if token in _PUNCTUATION:
             raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
-        return str(self._scalar(word)) if word.startswith('"') else word
+        return str(self._scalar(token)) if token.startswith('"') else token
 
     def _answers(self) -> tuple[Value, ...]:
         values = [self._value()]
@@ -258,41 +258,41 @@ class _Reader:
         return tuple(values)
 
     def _value(self) -> Value:
-        word = self._take()
-        if word != "[":
-            return self._scalar(word)
+        token = self._take()
+        if token != "[":
+            return self._scalar(token)
         elements: list[Scalar] = []
-        while (word := self._take()) not in {"]", ""}:
-            if word != ",":
-                elements.append(self._scalar(word))
+        while (token := self._take()) not in {"]", ""}:
+            if token != ",":
+                elements.append(self._scalar(token))
         return tuple(elements)
 
-    def _scalar(self, word: str) -> Scalar:
-        if word == "nil":
+    def _scalar(self, token: str) -> Scalar:
+        if token == "nil":
             return None
         try:
-            value = json.loads(word)
+            value = json.loads(token)
         except ValueError as error:
-            quotes = f"; texts need quotes: {json.dumps(word)}" if word.isidentifier() else ""
-            problem = f"{word!r} is not a value{quotes}"
+            quotes = f"; texts need quotes: {json.dumps(token)}" if token.isidentifier() else ""
+            problem = f"{token!r} is not a value{quotes}"
             raise MalformedHistory(problem, line=self._line, field="value") from error
         if isinstance(value, bool | int | float | str):
             return value
         raise MalformedHistory(
-            f"{word!r} is not a number, a quoted text, true, false or nil",
+            f"{token!r} is not a number, a quoted text, true, false or nil",
             line=self._line,
             field="value",
         )
 
-    def _no_outcome(self, words: str, call: Call) -> MalformedHistory:
+    def _outcome_error(self, token: str, call: Call) -> MalformedHistory:
         return MalformedHistory(
-            f"{words or 'nothing'!r} is not a possible outcome of {describe_call(call)!r}",
+            f"{token or 'nothing'!r} is not a possible outcome of {describe_call(call)!r}",
             line=self._line,
             field="outcome",
         )
 
 
-_ELEMENT_CALLS: Final[dict[str, Callable[[str, Scalar], Call | Micro]]] = {
+_ELEMENT_CALLS: Final[dict[str, Callable[[str, Scalar], Call | MicroOp]]] = {
     "append": Append,
     "add": Add,
     "remove": Remove,

@@ -10,17 +10,17 @@ from typing import Final, assert_never
 from msgspec.structs import force_setattr, replace
 
 from hearsay.base.names import Nanos
-from hearsay.histories.call import Indeterminate, Ok, answers_with
+from hearsay.histories.call import Indeterminate, Ok, is_valid_answer_count
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     LogAlarm,
     NodeDied,
     Note,
-    Opened,
     Settled,
     Stuck,
 )
@@ -40,16 +40,16 @@ def history_of(journal: Journal) -> History:
     """Return the history that a journal records.
 
     Raises:
-        MalformedHistory: The events break an invariant of ``Op`` (see ``pair``), or their times go
+        MalformedHistory: The events break an invariant of ``Op`` (see ``pair_events``), or their times go
             backwards.  The error has the file and the line.
     """
-    return pair(_in_time(journal), file=journal.file)
+    return pair_events(_check_time_order(journal), file=journal.file)
 
 
-def _in_time(journal: Journal) -> Iterator[Event]:
+def _check_time_order(journal: Journal) -> Iterator[Event]:
     latest = _START
     for line, event in enumerate(journal.events, start=1):
-        if not isinstance(event, Opened):
+        if not isinstance(event, JournalHeader):
             if event.time < latest:
                 raise MalformedHistory(
                     f"{event.time} is earlier than {latest}, the time of the previous line",
@@ -61,7 +61,7 @@ def _in_time(journal: Journal) -> Iterator[Event]:
         yield event
 
 
-def pair(
+def pair_events(
     events: Iterable[Event], *, file: str | None = None, lines: Iterable[int] | None = None
 ) -> History:
     """Match completions with invocations, and ends of faults with their beginnings.
@@ -80,8 +80,8 @@ def pair(
             gaps, time goes backwards, or an answer has the wrong number of values.  The error names
             the line.
     """
-    pairing = _Pairing(file)
-    invoked, completed = pairing.invoked, pairing.completed
+    pairing = _HistoryBuilder(file)
+    invoked, completed = pairing.on_invoke, pairing.on_complete
     for pairing.line, event in zip(count(1) if lines is None else lines, events, strict=False):
         # Nearly all events are of these two types, and ``match`` is slow.
         if type(event) is Invoked:
@@ -89,12 +89,12 @@ def pair(
         elif type(event) is Completed:
             completed(event)
         else:
-            pairing.take(event)
+            pairing.add(event)
     return pairing.history()
 
 
 @dataclass(slots=True)
-class _Pairing:
+class _HistoryBuilder:
     """The invocations, completions and faults that were read so far."""
 
     file: str | None
@@ -107,23 +107,23 @@ class _Pairing:
     latest: Nanos = _START
     last_reads_from: Nanos = _START
 
-    def take(self, event: Event) -> None:
+    def add(self, event: Event) -> None:
         match event:
             case Invoked():
-                self.invoked(event)
+                self.on_invoke(event)
             case Completed():
-                self.completed(event)
-            case Opened():
+                self.on_complete(event)
+            case JournalHeader():
                 self.last_reads_from = FOREVER
                 return
             case Settled(last_reads_from=began):
                 self.last_reads_from = FOREVER if began is None else began
             case FaultBegan(fault=fault):
                 if fault in self.faults_began:
-                    raise self._broken("fault", f"fault {fault} has already begun")
+                    raise self._error("fault", f"fault {fault} has already begun")
                 self.faults_began[fault] = event
             case FaultEnded(fault=fault):
-                self._fault_ended(event)
+                self._on_fault_end(event)
             case NodeDied() | LogAlarm() | Stuck() | Note():
                 pass
             case _:
@@ -135,23 +135,23 @@ class _Pairing:
         windows = tuple(self._window(began) for began in self.faults_began.values())
         return History(tuple(self.ops), windows, self.last_reads_from)
 
-    def invoked(self, event: Invoked) -> None:
+    def on_invoke(self, event: Invoked) -> None:
         ops = self.ops
         number = event.op
         time = event.time
         process = event.process
         if number != len(ops):
-            raise self._broken("op", f"the next op must have the number {len(ops)}, not {number}")
+            raise self._error("op", f"the next op must have the number {len(ops)}, not {number}")
         if ops and time < ops[-1].invoked:
-            raise self._broken("time", f"op {number} was invoked before the previous op")
+            raise self._error("time", f"op {number} was invoked before the previous op")
         if not _START <= time < FOREVER:
-            raise self._broken("time", f"op {number} has a negative or too large time, {time}")
+            raise self._error("time", f"op {number} has a negative or too large time, {time}")
         last = self.last_ops.get(process)
         if last is None:
             if not 0 <= process <= _PROCESS_MAX:
-                raise self._broken("process", f"{process} is not a valid process number")
+                raise self._error("process", f"{process} is not a valid process number")
         elif time < last.completed:
-            raise self._too_early(event, last)
+            raise self._overlap_error(event, last)
         self.last_ops[process] = op = Op(
             index=number,
             process=process,
@@ -164,36 +164,36 @@ class _Pairing:
         if time > self.latest:  # noqa: PLR1730  This is faster.
             self.latest = time
 
-    def _too_early(self, event: Invoked, last: Op) -> MalformedHistory:
+    def _overlap_error(self, event: Invoked, last: Op) -> MalformedHistory:
         process = f"process {event.process}"
         if last.outcome is UNFINISHED:
             problem = f"{process} calls again before its op {last.index} has completed"
-            return self._broken("process", problem)
+            return self._error("process", problem)
         if last.completed == FOREVER:
             problem = f"{process} cannot call after its indeterminate op {last.index}"
-            return self._broken("process", problem)
+            return self._error("process", problem)
         problem = f"op {event.op} began before op {last.index} of the same process completed"
-        return self._broken("time", problem)
+        return self._error("time", problem)
 
-    def completed(self, event: Completed) -> None:
+    def on_complete(self, event: Completed) -> None:
         number = event.op
         time = event.time
         process = event.process
         outcome = event.outcome
         op = self.last_ops.get(process)
         if op is None or op.outcome is not UNFINISHED or op.index != number:
-            raise self._broken(
+            raise self._error(
                 "op", f"op {number} completes, but is not in progress on process {process}"
             )
         if time < op.invoked:
-            raise self._broken("time", f"op {number} completed before it was invoked")
+            raise self._error("time", f"op {number} completed before it was invoked")
         if time >= FOREVER:
-            raise self._broken("time", f"op {number} has a time that is too large: {time}")
+            raise self._error("time", f"op {number} has a time that is too large: {time}")
         if time > self.latest:  # noqa: PLR1730  This is faster.
             self.latest = time
         if type(outcome) is Ok:
-            if not answers_with(op.call, len(outcome.values)):
-                raise self._broken(
+            if not is_valid_answer_count(op.call, len(outcome.values)):
+                raise self._error(
                     "outcome.values",
                     f"op {number} has the wrong number of values for its call:"
                     f" {len(outcome.values)}",
@@ -207,12 +207,12 @@ class _Pairing:
         force_setattr(op, "completed", time)
         force_setattr(op, "node", event.node)
 
-    def _fault_ended(self, event: FaultEnded) -> None:
+    def _on_fault_end(self, event: FaultEnded) -> None:
         began = self.faults_began.get(event.fault)
         if began is None or event.fault in self.faults_ended:
-            raise self._broken("fault", f"fault {event.fault} ends, but is not in progress")
+            raise self._error("fault", f"fault {event.fault} ends, but is not in progress")
         if event.time < began.time:
-            raise self._broken("time", f"fault {event.fault} ended before it began")
+            raise self._error("time", f"fault {event.fault} ended before it began")
         self.faults_ended[event.fault] = event
 
     def _window(self, began: FaultBegan) -> FaultWindow:
@@ -229,5 +229,5 @@ class _Pairing:
             number=began.fault,
         )
 
-    def _broken(self, name: str, problem: str) -> MalformedHistory:
+    def _error(self, name: str, problem: str) -> MalformedHistory:
         return MalformedHistory(problem, file=self.file, line=self.line, field=name)

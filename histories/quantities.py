@@ -19,14 +19,14 @@ def join_names(names: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
-def by_number(name: str) -> tuple[int, str]:
+def natural_key(name: str) -> tuple[int, str]:
     """Return the key that sorts numbered names as people do: n2 before n10."""
     return len(name), name
 
 
 def list_names(names: Iterable[str]) -> str:
     """Return "n0, n2, n10"; of many names only the first, and the number of the others."""
-    ordered = sorted(names, key=by_number)
+    ordered = sorted(names, key=natural_key)
     if len(ordered) <= _NAMES_MAX:
         return ", ".join(ordered)
     return f"{', '.join(ordered[: _NAMES_MAX - 1])} and {len(ordered) - _NAMES_MAX + 1} more"
@@ -40,7 +40,7 @@ def format_count(number: int, noun: str) -> str:
     return f"{number:,} {plural}"
 
 
-def counted_phrase(number: int, plural: str) -> str:
+def format_count_phrase(number: int, plural: str) -> str:
     """Return ``number`` followed by the phrase ``plural``, made singular if the number is 1.
 
     For example, 1 and "reads that were stale" give "1 read that was stale".
@@ -56,21 +56,21 @@ def counted_phrase(number: int, plural: str) -> str:
     return f"1 {noun}{rest}"
 
 
-def how_often(times: int) -> str:
+def format_times(times: int) -> str:
     """Return how often something happened: "never", "once", "twice", "3 times"."""
     return {0: "never", 1: "once", 2: "twice"}.get(times, f"{times:,} times")
 
 
-def seconds(at: int) -> str:
+def format_seconds(at_ns: int) -> str:
     """Format a time in nanoseconds: "1.250 s"."""
-    return f"{at / 1e9:.3f} s"
+    return f"{at_ns / 1e9:.3f} s"
 
 
 def describe_duration(nanos: int) -> str:
     """Return a duration with three significant digits: "812 µs", "4.20 ms", "31.0 s"."""
-    for nanos_each, unit in _UNITS:
-        if nanos >= nanos_each:
-            value = nanos / nanos_each
+    for unit_ns, unit in _UNITS:
+        if nanos >= unit_ns:
+            value = nanos / unit_ns
             digits = 2 if value < 10 else 1 if value < 100 else 0
             return f"{value:,.{digits}f} {unit}"
     return f"{nanos} ns"

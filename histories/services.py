@@ -24,11 +24,11 @@ from hearsay.histories.call import (
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
-Service: TypeAlias = Literal["reads", "changes"]
+OpClass: TypeAlias = Literal["reads", "changes"]
 
 HANG_MIN_NS: Final = SECOND // 2
 """A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
-CONNECT_HUNG: Final = "no connection within"
+CONNECT_TIMEOUT_PREFIX: Final = "no connection within"
 """How the reason of a ``Failed`` begins if the node has left the client waiting to connect."""
 TIMED_OUT: Final = "no answer in"
 """How the reason of an ``Indeterminate`` begins if the driver has given up on the call.
@@ -40,7 +40,7 @@ _STOCK: Final = frozenset(get_args(StockCall))
 _READS: Final = frozenset({Read, Contains, Poll, ListCommitted})
 
 
-class ServiceClassifier:
+class OpClassifier:
     """Classifies the calls of one run.
 
     A user's call does not say what it does.  It is a change once a call of its class has been
@@ -50,7 +50,7 @@ class ServiceClassifier:
     def __init__(self) -> None:
         self._changes: set[str] = set()
 
-    def classify(self, call: Call, outcome: Outcome) -> Service | None:
+    def classify(self, call: Call, outcome: Outcome) -> OpClass | None:
         """Return the service that ``call`` got, or requested in vain.
 
         A change that was answered but changed nothing, such as a compare-and-set that found another
@@ -67,13 +67,13 @@ class ServiceClassifier:
         return "changes" if function_of(call) in self._changes else "reads"
 
 
-def ops_by_service(history: History) -> dict[Service, list[Op]]:
+def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
     """Return the reads and the changes of ``history``, each in the order of their invocations."""
-    classifier = ServiceClassifier()
-    found: dict[Service, list[Op]] = {"reads": [], "changes": []}
+    classifier = OpClassifier()
+    found: dict[OpClass, list[Op]] = {"reads": [], "changes": []}
     for op in history.ops:
-        if (service := classifier.classify(op.call, op.outcome)) is not None:
-            found[service].append(op)
+        if (op_class := classifier.classify(op.call, op.outcome)) is not None:
+            found[op_class].append(op)
     return found
 
 

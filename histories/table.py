@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Call,
     Failed,
     Indeterminate,
@@ -18,7 +18,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.op import FOREVER, Op
 
-_USUAL: Final = {
+_BASE_COLUMNS: Final = {
     "op": int,
     "process": int,
     "node": str,
@@ -33,10 +33,10 @@ _USUAL: Final = {
 }
 """The columns of every table, and the type that each has if it is empty."""
 
-_TAKEN: Final = {*_USUAL, "call", "answer"} - {"key", "value"}
+_RESERVED_COLUMNS: Final = {*_BASE_COLUMNS, "call", "answer"} - {"key", "value"}
 """The names that a call's field cannot give to its column.  The exports add the last two."""
 
-_AS_VALUE: Final = frozenset({"element", "replacement", "by", "amount", "owner", "micro"})
+_VALUE_FIELDS: Final = frozenset({"element", "replacement", "by", "amount", "owner", "micro"})
 """The fields of stock calls that go into the column ``value``."""
 
 _OUTCOMES: Final = {Ok: "ok", Failed: "fail", Indeterminate: "info"}
@@ -46,13 +46,13 @@ _PANDAS_TYPES: Final = {bool: "boolean", int: "Int64", float: "Float64", str: "s
 def table_of(ops: Sequence[Op]) -> dict[str, list[Any]]:
     """Return the columns that ``History.to_frame`` describes; ``None`` stands for an empty cell."""
     rows = [_row(op) for op in ops]
-    names = dict.fromkeys([*_USUAL, *(name for row in rows for name in row)])
+    names = dict.fromkeys([*_BASE_COLUMNS, *(name for row in rows for name in row)])
     return {name: [row.get(name) for row in rows] for name in names}
 
 
-def type_of(name: str, cells: Sequence[object]) -> type:
+def column_type(name: str, cells: Sequence[object]) -> type:
     """Return the type that all cells of a column share (an int has 64 bits), else ``object``."""
-    types = set(map(type, cells)) - {type(None)} or {_USUAL.get(name, str)}
+    types = set(map(type, cells)) - {type(None)} or {_BASE_COLUMNS.get(name, str)}
     if len(types) > 1 or any(type(cell) is int and cell.bit_length() > 63 for cell in cells):
         return object
     return types.pop()
@@ -66,7 +66,7 @@ def to_frame(ops: Sequence[Op]) -> Any:
         raise ImportError("to_frame() needs pandas; install it: pip install pandas") from error
     return pandas.DataFrame(
         {
-            name: pandas.Series(cells, dtype=_PANDAS_TYPES.get(type_of(name, cells), object))
+            name: pandas.Series(cells, dtype=_PANDAS_TYPES.get(column_type(name, cells), object))
             for name, cells in table_of(ops).items()
         }
     )
@@ -77,7 +77,7 @@ def _row(op: Op) -> dict[str, Any]:
     answers = outcome.values if isinstance(outcome, Ok) else ()
     result: object = answers or None
     if len(answers) == 1 and not isinstance(op.call, Txn):
-        result = None if answers[0] == UNTOLD else answers[0]
+        result = None if answers[0] == UNREPORTED else answers[0]
     return {
         "op": op.index,
         "process": op.process,
@@ -98,5 +98,7 @@ def _cells(call: Call) -> dict[str, Any]:
     if isinstance(call, Txn):
         fields["micro"] = tuple((function_of(s), *fields_of(s).values()) for s in call.micro)
     if isinstance(call, StockCall):
-        return {"value" if name in _AS_VALUE else name: cell for name, cell in fields.items()}
-    return {f"call_{name}" if name in _TAKEN else name: cell for name, cell in fields.items()}
+        return {"value" if name in _VALUE_FIELDS else name: cell for name, cell in fields.items()}
+    return {
+        f"call_{name}" if name in _RESERVED_COLUMNS else name: cell for name, cell in fields.items()
+    }

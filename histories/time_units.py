@@ -8,10 +8,10 @@ from typing import Final, TypeVar
 
 from hearsay.base.names import SECOND
 
-UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns": 1})
+TIME_UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns": 1})
 """The nanoseconds in each unit, by the name that users type."""
 
-_OUR_ERA: Final = 10**9, 4 * 10**9
+_PLAUSIBLE_EPOCH_S: Final = 10**9, 4 * 10**9
 """The seconds from 1970 to the years 2001 and 2096."""
 
 _START_MAX_NS: Final = 600 * 10**9
@@ -21,7 +21,7 @@ Number = TypeVar("Number", int, float)
 
 
 def guess_unit(times: Sequence[float]) -> str | None:
-    """Return the key in ``UNITS`` that these times are in, or ``None`` if nothing shows it.
+    """Return the key in ``TIME_UNITS`` that these times are in, or ``None`` if nothing shows it.
 
     The size of a wall-clock time shows its unit: 1766700000000 is a date in milliseconds. A clock
     that counts from the start of a test passes such numbers too, but only a wall clock stays within
@@ -29,25 +29,25 @@ def guess_unit(times: Sequence[float]) -> str | None:
     """
     earliest = min(times)
     latest = max(times)
-    for unit, nanos in UNITS.items():
-        if _OUR_ERA[0] <= earliest * nanos // SECOND < _OUR_ERA[1] and (
+    for unit, nanos in TIME_UNITS.items():
+        if _PLAUSIBLE_EPOCH_S[0] <= earliest * nanos // SECOND < _PLAUSIBLE_EPOCH_S[1] and (
             (latest - earliest) * 1000 < earliest
         ):
             return unit
     return "s" if any(time % 1 for time in times) else None
 
 
-def in_nanoseconds(times: Sequence[float], unit: str) -> list[int]:
-    """Convert finite times from ``unit``, and count them from the start; see ``origin_of``."""
-    nanos = UNITS[unit]
-    origin = origin_of(min(times), nanos)
+def to_nanos(times: Sequence[float], unit: str) -> list[int]:
+    """Convert finite times from ``unit``, and count them from the start; see ``time_origin``."""
+    nanos = TIME_UNITS[unit]
+    origin = time_origin(min(times), nanos)
     return [round((time - origin) * nanos) for time in times]
 
 
-def origin_of(earliest: Number, nanos: int = 1) -> Number | int:
-    """Return the time that counts as 0 in a history, whose unit of time has this many ``nanos``.
+def time_origin(earliest: Number, unit_ns: int = 1) -> Number | int:
+    """Return the time that counts as 0 in a history, whose unit of time has this many ``unit_ns``.
 
     Times that begin near 0 stay as they are.  Others are those of a wall clock or of a machine's
     uptime, and count from the ``earliest``.
     """
-    return 0 if 0 <= earliest * nanos < _START_MAX_NS else earliest
+    return 0 if 0 <= earliest * unit_ns < _START_MAX_NS else earliest

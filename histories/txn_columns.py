@@ -14,7 +14,7 @@ from hearsay.histories.call import (
     Append,
     Failed,
     Indeterminate,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Read,
@@ -26,7 +26,7 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.json_values import to_json
 from hearsay.histories.op import Op
-from hearsay.histories.values import quick_identity
+from hearsay.histories.values import fast_value_key
 
 READ: Final = 0
 WRITE: Final = 1
@@ -117,32 +117,32 @@ def to_txn_columns(
 
     Cost: O(size of the history).
     """
-    table = _Table(lists, initial or {})
-    table.take(ops)
-    argument = _small(table.argument)
-    seen_offset, seen = table.seen()
+    builder = _Builder(lists, initial or {})
+    builder.add_ops(ops)
+    argument = _as_int32(builder.argument)
+    seen_offset, seen = builder.seen()
     return TxnColumns(
-        index=_longs(table.index),
-        invoked=_longs(table.invoked),
-        completed=_longs(table.completed),
-        process=_longs(table.process),
-        session=_longs(table.session),
-        outcome=_bytes(table.outcome),
-        offset=_longs(table.offset),
+        index=_as_int64(builder.index),
+        invoked=_as_int64(builder.invoked),
+        completed=_as_int64(builder.completed),
+        process=_as_int64(builder.process),
+        session=_as_int64(builder.session),
+        outcome=_as_uint8(builder.outcome),
+        offset=_as_int64(builder.offset),
         f=np.where(argument == NO_VERSION, READ, WRITE).astype(np.uint8),
-        key=_small(table.key),
+        key=_as_int32(builder.key),
         argument=argument,
         seen_offset=seen_offset,
         seen=seen,
-        version_key=_small(table.version_key),
-        keys=tuple(table.keys),
-        values=tuple(table.values),
-        initial=tuple(table.initial),
-        reset=table.reset(),
+        version_key=_as_int32(builder.version_key),
+        keys=tuple(builder.keys),
+        values=tuple(builder.values),
+        initial=tuple(builder.initial),
+        reset=builder.reset_versions(),
     )
 
 
-class _Table:
+class _Builder:
     """A builder of ``TxnColumns``: the growing arrays, and the answers to the reads so far."""
 
     def __init__(self, lists: bool, contents: Mapping[str, Value]) -> None:
@@ -167,7 +167,7 @@ class _Table:
         self._seen: list[list[tuple[Value, ...]]] = []
         self._seen_at: list[array[int]] = []
 
-    def take(self, ops: Iterable[Op]) -> None:
+    def add_ops(self, ops: Iterable[Op]) -> None:
         for op in ops:
             call, outcome = op.call, op.outcome
             self.index.append(op.index)
@@ -175,20 +175,20 @@ class _Table:
             self.completed.append(op.completed)
             self.process.append(op.process)
             self.session.append(op.session)
-            self.outcome.append(_outcome_number(outcome))
+            self.outcome.append(_outcome_code(outcome))
             answers = iter(outcome.values) if type(outcome) is Ok else None
             if type(call) is Txn:
-                self._take_steps(call.micro, call.key and f"{call.key}/", answers, op)
+                self._add_steps(call.micro, call.key and f"{call.key}/", answers, op)
             elif isinstance(call, Read | Write | Append):
-                self._take_steps((call,), "", answers, op)
+                self._add_steps((call,), "", answers, op)
             else:
                 raise MalformedHistory(
                     f"op {op.index} is a {type(call).__name__}, not a transaction", field="call"
                 )
             self.offset.append(len(self.key))
 
-    def _take_steps(
-        self, steps: tuple[Micro, ...], prefix: str, answers: Iterator[Value] | None, op: Op
+    def _add_steps(
+        self, steps: tuple[MicroOp, ...], prefix: str, answers: Iterator[Value] | None, op: Op
     ) -> None:
         # This runs for every step of a long history, so it avoids every call that it can.
         keys, key_column, argument = self.keys, self.key, self.argument
@@ -200,7 +200,7 @@ class _Table:
             if type(step) is Read:
                 argument.append(NO_VERSION)
                 if answers is not None and self._lists:
-                    self._seen[key].append(_shown(next(answers), op))
+                    self._seen[key].append(_list_elements(next(answers), op))
                     self._seen_at[key].append(len(key_column))
                 elif answers is not None:
                     value = next(answers)
@@ -226,44 +226,44 @@ class _Table:
         """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
         return self._seen_lists() if self._lists else self._seen_values()
 
-    def reset(self) -> Int32s:
-        """Return the array ``reset`` of ``TxnColumns``."""
+    def reset_versions(self) -> Int32s:
+        """Return the array ``reset_versions`` of ``TxnColumns``."""
         if self._lists:
             return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
-        pairs = zip(self._versions, map(quick_identity, self.initial), strict=True)
+        pairs = zip(self._versions, map(fast_value_key, self.initial), strict=True)
         return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:
-        read = _small(self._read)
-        at = _longs(self._read_at)
-        read = np.where(read == NO_VERSION, self.reset()[_small(self.key)[at]], read)
+        read = _as_int32(self._read)
+        at = _as_int64(self._read_at)
+        read = np.where(read == NO_VERSION, self.reset_versions()[_as_int32(self.key)[at]], read)
         seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
         seen_offset[at + 1] = read != NO_VERSION
         return np.cumsum(seen_offset), read[read != NO_VERSION]
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
         micro, count, begin = array("q"), array("q"), array("q")
-        # Most answers are a prefix of the longest one, and share its place in ``shown``.
-        shown = array("i")
-        for key, whole in enumerate(self._seen):
+        # Most answers are a prefix of the longest one, and share its place in ``pool``.
+        pool = array("i")
+        for key, reads in enumerate(self._seen):
             initial = self.initial[key]
-            answers = _beyond(initial, whole) if isinstance(initial, tuple) else whole
+            answers = _strip_initial(initial, reads) if isinstance(initial, tuple) else reads
             micro.extend(self._seen_at[key])
             count.extend(map(len, answers))
             longest = max(answers, key=len, default=())
-            place = len(shown)
-            shown.extend([self._version(key, value) for value in longest])
-            spelled = _spelled(longest)
+            longest_start = len(pool)
+            pool.extend([self._version(key, value) for value in longest])
+            encoded = _prefix_encode(longest)
             for answer in answers:
-                if spelled.startswith(_spelled(answer)):
-                    begin.append(place)
+                if encoded.startswith(_prefix_encode(answer)):
+                    begin.append(longest_start)
                 else:
-                    begin.append(len(shown))
-                    shown.extend([self._version(key, value) for value in answer])
+                    begin.append(len(pool))
+                    pool.extend([self._version(key, value) for value in answer])
         begins, counts = (np.zeros(len(self.key), dtype=np.int64) for _ in range(2))
-        begins[_longs(micro)], counts[_longs(micro)] = _longs(begin), _longs(count)
+        begins[_as_int64(micro)], counts[_as_int64(micro)] = _as_int64(begin), _as_int64(count)
         seen_offset = np.concatenate([[0], np.cumsum(counts)])
-        return seen_offset, _small(shown)[_spans(begins, counts)]
+        return seen_offset, _as_int32(pool)[_concat_ranges(begins, counts)]
 
     def _new_key(self, name: str, initial: Value) -> int:
         is_element = self._lists and initial is not None and not isinstance(initial, tuple)
@@ -275,11 +275,11 @@ class _Table:
 
     def _version_read(self, key: int, value: Value) -> int:
         initial = self.initial[key]
-        is_initial = value is initial or quick_identity(value) == quick_identity(initial)
+        is_initial = value is initial or fast_value_key(value) == fast_value_key(initial)
         return NO_VERSION if is_initial else self._version(key, value)
 
     def _version(self, key: int, value: Value) -> int:
-        name = value if type(value) is int else quick_identity(value)
+        name = value if type(value) is int else fast_value_key(value)
         versions = self._versions[key]
         version = versions.get(name)
         if version is None:
@@ -289,17 +289,19 @@ class _Table:
         return version
 
 
-def _beyond(initial: tuple[Value, ...], lists: list[tuple[Value, ...]]) -> list[tuple[Value, ...]]:
+def _strip_initial(
+    initial: tuple[Value, ...], lists: list[tuple[Value, ...]]
+) -> list[tuple[Value, ...]]:
     """Cut the initial elements off each list; a list without them becomes a single element."""
     size = len(initial)
-    spelled = _spelled(initial)
+    encoded = _prefix_encode(initial)
     return [
-        each[size:] if _spelled(each[:size]) == spelled else (cast("Value", each),)
+        each[size:] if _prefix_encode(each[:size]) == encoded else (cast("Value", each),)
         for each in lists
     ]
 
 
-def _shown(answer: Value, op: Op) -> tuple[Value, ...]:
+def _list_elements(answer: Value, op: Op) -> tuple[Value, ...]:
     """Return the elements of the list that was read."""
     if isinstance(answer, tuple):
         return answer
@@ -308,21 +310,21 @@ def _shown(answer: Value, op: Op) -> tuple[Value, ...]:
     raise MalformedHistory(f"op {op.index} read {answer!r}, which is not a list", field="values")
 
 
-def _spelled(elements: tuple[Value, ...]) -> bytes:
+def _prefix_encode(elements: tuple[Value, ...]) -> bytes:
     """Encode a list so that a prefix of the list gives a prefix of the bytes.
 
     The encoding tells 1, true and 1.0 apart, which Python does not.
     """
     try:
-        spelled = _encode(elements)
+        encoded = _encode(elements)
     except TypeError:  # A dict has a key that JSON lacks.
-        spelled = b""
-    if spelled.rfind(b"[") or b'"' in spelled:  # Equal sets and dicts may differ in their order.
-        spelled = _encode_sorted(to_json(elements))
-    return spelled[:-1] + b"," if elements else b""
+        encoded = b""
+    if encoded.rfind(b"[") or b'"' in encoded:  # Equal sets and dicts may differ in their order.
+        encoded = _encode_sorted(to_json(elements))
+    return encoded[:-1] + b"," if elements else b""
 
 
-def _spans(begins: Int64s, counts: Int64s) -> Int32s:
+def _concat_ranges(begins: Int64s, counts: Int64s) -> Int32s:
     """Return ``range(begins[i], begins[i] + counts[i])`` for all i, concatenated."""
     begins, counts = begins[counts > 0], counts[counts > 0]
     ends = begins + counts
@@ -331,7 +333,7 @@ def _spans(begins: Int64s, counts: Int64s) -> Int32s:
     return np.cumsum(steps, out=steps)
 
 
-def _outcome_number(outcome: Outcome) -> int:
+def _outcome_code(outcome: Outcome) -> int:
     match outcome:
         case Ok():
             return OK
@@ -343,13 +345,13 @@ def _outcome_number(outcome: Outcome) -> int:
             assert_never(outcome)
 
 
-def _longs(column: array[int]) -> Int64s:
+def _as_int64(column: array[int]) -> Int64s:
     return np.frombuffer(column, dtype=np.int64)
 
 
-def _small(column: array[int]) -> Int32s:
+def _as_int32(column: array[int]) -> Int32s:
     return np.frombuffer(column, dtype=np.int32)
 
 
-def _bytes(column: bytearray) -> UInt8s:
+def _as_uint8(column: bytearray) -> UInt8s:
     return np.frombuffer(column, dtype=np.uint8)

@@ -17,13 +17,13 @@ from hearsay.histories.call import (
     Value,
     function_name,
 )
-from hearsay.histories.errors import MalformedHistory, NotAValue
+from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.history import History
 from hearsay.histories.op import replace_fields
-from hearsay.histories.values import flaw_of, freeze_call, set_fields
+from hearsay.histories.values import call_class_error, freeze_call, set_fields
 
 
-def restore_calls(history: History, *users: object) -> History:
+def restore_calls(history: History, *sources: object) -> History:
     """Return ``history`` with each ``StoredCall`` replaced by an instance of the user's class.
 
     Load the user's file, and call this before a model or a checker of the user's sees a history
@@ -32,7 +32,7 @@ def restore_calls(history: History, *users: object) -> History:
 
     Args:
         history: The history, as it was read.
-        users: The workload, model or checker functions that will see the calls.  Of several
+        sources: The workload, model or checker functions that will see the calls.  Of several
             classes with one name, the one that their code can see is taken.
 
     Raises:
@@ -40,50 +40,54 @@ def restore_calls(history: History, *users: object) -> History:
     """
     if not any(type(op.call) is StoredCall for op in history.ops):
         return history
-    known = [kind for kind in classes_seen_by(users) if not issubclass(kind, Struct)]
-    known += all_classes()
+    known = [kind for kind in call_classes_visible_to(sources) if not issubclass(kind, Struct)]
+    known += user_call_classes()
     classes: dict[tuple[str, ...], type[Call] | None] = {}
     ops = list(history.ops)
     for at, op in enumerate(ops):
         if isinstance(stored := op.call, StoredCall):
             shape = (stored.f, *stored.fields)
             if shape not in classes:
-                classes[shape] = next((kind for kind in known if _fits(kind, stored)), None)
+                classes[shape] = next((kind for kind in known if _matches(kind, stored)), None)
             try:
                 ops[at] = replace_fields(op, call=_restore(stored, classes[shape]))
-            except NotAValue as error:
+            except UnsupportedValue as error:
                 raise MalformedHistory(f"op {op.index}: {error}", op=op.index) from error
     return dataclasses.replace(history, ops=tuple(ops))
 
 
 def build_call(kind: type[Call], fields: Mapping[str, Value]) -> Call:
-    """Return ``kind(**fields)``, frozen.  Raises NotAValue if the class refuses them."""
+    """Return ``kind(**fields)``, frozen.  Raises UnsupportedValue if the class refuses them."""
     try:
         return freeze_call(kind(**fields))
     except Exception as error:  # The class is the user's, and may check its fields.
-        raise NotAValue(f"{kind.__name__} does not take {dict(fields)!r:.80}: {error}") from error
+        raise UnsupportedValue(
+            f"{kind.__name__} does not take {dict(fields)!r:.80}: {error}"
+        ) from error
 
 
-def classes_seen_by(users: Iterable[object]) -> tuple[type[Call], ...]:
+def call_classes_visible_to(sources: Iterable[object]) -> tuple[type[Call], ...]:
     """Return the classes of calls that the code of these objects or functions can name."""
     seen: list[object] = []
-    for user in users:
+    for source in sources:
         # Our own base classes name stock calls that the user may never use.
-        bases = (base for base in type(user).__mro__ if not base.__module__.startswith("hearsay."))
-        members = [user, *(each for base in bases for each in vars(base).values())]
+        bases = (
+            base for base in type(source).__mro__ if not base.__module__.startswith("hearsay.")
+        )
+        members = [source, *(each for base in bases for each in vars(base).values())]
         for function in (each for each in members if isinstance(each, FunctionType)):
             with suppress(ValueError):  # A variable of the closure has no value yet.
                 seen += (cell.cell_contents for cell in function.__closure__ or ())
             seen += (*members, *function.__globals__.values())
-    usable = {*all_classes(), *get_args(StockCall)}
+    usable = {*user_call_classes(), *get_args(StockCall)}
     return tuple(dict.fromkeys(kind for kind in seen if isinstance(kind, type) and kind in usable))
 
 
-def all_classes(base: type[Call] = Call) -> Iterator[type[Call]]:
+def user_call_classes(base: type[Call] = Call) -> Iterator[type[Call]]:
     """Yield every class of calls that users have defined in this process, the newest first."""
     for kind in reversed(base.__subclasses__()):
-        yield from all_classes(kind)
-        if not issubclass(kind, Struct) and not flaw_of(kind):
+        yield from user_call_classes(kind)
+        if not issubclass(kind, Struct) and not call_class_error(kind):
             yield kind
 
 
@@ -92,18 +96,18 @@ def declared_fields(kind: Any) -> tuple[dataclasses.Field[Any], ...]:
     return tuple(field for field in dataclasses.fields(kind) if field.init)
 
 
-def _fits(kind: Any, stored: StoredCall) -> bool:
+def _matches(kind: Any, stored: StoredCall) -> bool:
     names = {field.name for field in dataclasses.fields(kind)}
     return function_name(kind) == stored.f and names.issuperset(stored.fields)
 
 
 def _restore(stored: StoredCall, kind: type[Call] | None) -> Call:
     if kind is None:
-        raise NotAValue(
+        raise UnsupportedValue(
             f"the code that judges this history defines no call {stored.f!r}"
             f" with the fields ({', '.join(stored.fields)})"
         )
-    taken = (field.name for field in declared_fields(kind) if field.name in stored.fields)
-    call = build_call(kind, {name: stored.fields[name] for name in taken})
+    init_names = (field.name for field in declared_fields(kind) if field.name in stored.fields)
+    call = build_call(kind, {name: stored.fields[name] for name in init_names})
     # ``__post_init__`` may have changed a field once more; what was recorded counts.
     return set_fields(call, stored.fields)

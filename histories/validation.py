@@ -9,36 +9,40 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec import inspect
 
-from hearsay.base.spelling import choose_from, not_one_of
+from hearsay.base.spelling import not_one_of, suggest_choices
 
-Field: TypeAlias = tuple[str | int, ...]
+FieldPath: TypeAlias = tuple[str | int, ...]
 """The path of a field in a document: ``("matrix", 0, "nodes")``."""
 
 _UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`")
-_WORD: Final = re.compile(r"Invalid enum value '(.*)'")
+_INVALID_ENUM: Final = re.compile(r"Invalid enum value '(.*)'")
 _MISSING: Final = re.compile(r"Object missing required field `(.*?)`")
 
 
-def misfit_of(error: msgspec.ValidationError, kind: object = None) -> tuple[Field, str]:
+def parse_validation_error(
+    error: msgspec.ValidationError, kind: object = None
+) -> tuple[FieldPath, str]:
     """Return the path of the field that failed validation, and the problem with it.
 
     If ``kind``, the type of the whole document, is given, a wrong name gets the right ones.
     """
     problem, _, path = str(error).partition(" - at `$")
     found = re.findall(r"\.([\w-]+)|\[(\d+)\]", path)
-    field: Field = tuple(name or int(index) for name, index in found)
+    field: FieldPath = tuple(name or int(index) for name, index in found)
     if missing := _MISSING.match(problem):
         return (*field, missing[1]), "is missing"
     if unknown := _UNKNOWN.match(problem):
         names = [each.encode_name for each in _fields(_types_at(kind, field))]
-        advice = f"; {choose_from(unknown[1], names)}" if names else ""
+        advice = f"; {suggest_choices(unknown[1], names)}" if names else ""
         return (*field, unknown[1]), f"unknown field{advice}"
-    if (word := _WORD.match(problem)) and (words := list(_words(_types_at(kind, field)))):
-        return field, not_one_of(word[1], words)
+    if (invalid := _INVALID_ENUM.match(problem)) and (
+        choices := list(_enum_values(_types_at(kind, field)))
+    ):
+        return field, not_one_of(invalid[1], choices)
     return field, problem
 
 
-def _types_at(kind: object, field: Field) -> list[inspect.Type]:
+def _types_at(kind: object, field: FieldPath) -> list[inspect.Type]:
     """Return the types that ``field`` may have in a document of the type ``kind``."""
     types = list(_alternatives(inspect.type_info(kind)))
     for name in field:
@@ -66,7 +70,7 @@ def _fields(types: list[inspect.Type]) -> Iterator[inspect.Field]:
             yield from kind.fields
 
 
-def _words(types: list[inspect.Type]) -> Iterator[str]:
+def _enum_values(types: list[inspect.Type]) -> Iterator[str]:
     for kind in types:
         if isinstance(kind, inspect.LiteralType):
             yield from map(str, kind.values)

@@ -21,15 +21,17 @@ from hearsay.histories.call import (
     StoredCall,
     Txn,
     Value,
-    answers_with,
     fields_of,
+    is_valid_answer_count,
 )
-from hearsay.histories.errors import NotAValue
+from hearsay.histories.errors import UnsupportedValue
 
 _ATOMS: Final = frozenset({int, str, bool, bytes, type(None)})
 _INT: Final = frozenset({int})
 _DEPTH_MAX: Final = 64
-_HOW: Final = "a call is an instance of a @dataclass(frozen=True) that inherits from hearsay.Call"
+_CALL_HINT: Final = (
+    "a call is an instance of a @dataclass(frozen=True) that inherits from hearsay.Call"
+)
 
 
 class FrozenDict(dict[Value, Value]):
@@ -46,7 +48,7 @@ class FrozenDict(dict[Value, Value]):
     def __eq__(self, other: object) -> bool:
         try:
             return isinstance(other, Mapping) and dict.__eq__(self, freeze(other))
-        except NotAValue:
+        except UnsupportedValue:
             return False
 
     def __ne__(self, other: object) -> bool:
@@ -79,26 +81,26 @@ def freeze_call(call: object) -> Call:
     """Return ``call`` with the value of each field frozen (see ``freeze``).
 
     Raises:
-        NotAValue: It is no call, or a field holds something that cannot be recorded.
+        UnsupportedValue: It is no call, or a field holds something that cannot be recorded.
     """
     if not isinstance(call, Call):
-        raise NotAValue(f"{call!r:.60} is not a call: {_HOW}")
+        raise UnsupportedValue(f"{call!r:.60} is not a call: {_CALL_HINT}")
     is_stock = isinstance(call, Struct)
     if isinstance(call, Txn):
         steps: Any = tuple(map(freeze_call, call.micro))
         return Txn(call.key, steps)
     if isinstance(call, Struct) and _ATOMS.issuperset(map(type, structs.astuple(call))):
         return call
-    if not is_stock and (problem := flaw_of(type(call))):
-        raise NotAValue(f"{type(call).__name__} {problem}: {_HOW}")
+    if not is_stock and (problem := call_class_error(type(call))):
+        raise UnsupportedValue(f"{type(call).__name__} {problem}: {_CALL_HINT}")
     changed: dict[str, Value] = {}
     for name, value in fields_of(call).items():
         if is_stock and name not in VALUE_FIELDS:
             continue
         try:
             frozen = freeze(value)
-        except NotAValue as error:
-            raise NotAValue(f"{type(call).__name__}.{name}: {error}") from error
+        except UnsupportedValue as error:
+            raise UnsupportedValue(f"{type(call).__name__}.{name}: {error}") from error
         if frozen is not value:
             changed[name] = frozen
     if not changed or isinstance(call, StoredCall):
@@ -109,28 +111,28 @@ def freeze_call(call: object) -> Call:
 
 
 def freeze_outcome(outcome: Ok) -> Ok:
-    """Return ``outcome`` with its answers frozen.  Raises NotAValue."""
+    """Return ``outcome`` with its answers frozen.  Raises UnsupportedValue."""
     if _ATOMS.issuperset(map(type, outcome.values)):
         return outcome
     values = freeze(outcome.values)
     return outcome if values is outcome.values else Ok(*values)
 
 
-def unwrap(call: Call, outcome: Ok) -> Ok | None:
+def unpack_answers(call: Call, outcome: Ok) -> Ok | None:
     """Return ``Ok(a, b)`` for the frozen ``Ok((a, b))``, if ``call`` has that many answers."""
     match outcome.values:
-        case (tuple() as values,) if answers_with(call, len(values)):
+        case (tuple() as values,) if is_valid_answer_count(call, len(values)):
             return Ok(*values)
         case _:
             return None
 
 
-def respelling(meant: Ok) -> str:
-    """Return the advice for someone who has put the values of ``meant`` into one tuple."""
-    return f"Ok takes one argument for each answered step: write {meant!r:.200}"
+def unpacking_hint(intended: Ok) -> str:
+    """Return the advice for someone who has put the values of ``intended`` into one tuple."""
+    return f"Ok takes one argument for each answered step: write {intended!r:.200}"
 
 
-def flaw_of(kind: type[Call]) -> str | None:
+def call_class_error(kind: type[Call]) -> str | None:
     """Return what keeps ``kind`` from being a user's call, if anything."""
     # A subclass inherits the mark of a dataclass, but its own fields need the decorator.
     is_undecorated = "__dataclass_params__" not in vars(kind) and kind.__annotations__
@@ -150,7 +152,7 @@ def _freeze(value: Any, depth: int) -> Any:
     if type(value) in _ATOMS:
         return value
     if not depth:
-        raise NotAValue(f"a value must not be nested more than {_DEPTH_MAX} deep")
+        raise UnsupportedValue(f"a value must not be nested more than {_DEPTH_MAX} deep")
     depth -= 1
     match value:
         case tuple() | list():
@@ -172,32 +174,32 @@ def _freeze(value: Any, depth: int) -> Any:
         case _ if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
             return _freeze(value.tolist(), depth)
         case _:
-            raise NotAValue(
+            raise UnsupportedValue(
                 f"{value!r:.60} cannot be recorded: use None, a bool, a number, a text, bytes,"
                 " or a list, set or dict of these"
             )
 
 
-def identity(value: object) -> Hashable:
+def value_key(value: object) -> Hashable:
     """Return a key that two frozen values share exactly when they are equal and of one type."""
     if (kind := type(value)) in _ATOMS:
         return kind, value
     if isinstance(value, tuple):
-        return tuple(map(identity, value))
+        return tuple(map(value_key, value))
     if isinstance(value, frozenset):
-        return frozenset, frozenset(map(identity, value))
+        return frozenset, frozenset(map(value_key, value))
     if isinstance(value, dict):
-        return dict, frozenset(map(identity, value.items()))
+        return dict, frozenset(map(value_key, value.items()))
     return kind, value
 
 
-def quick_identity(value: Any) -> Hashable:
-    """Return a key that tells values apart as ``identity`` does, but is not for ``value_of``.
+def fast_value_key(value: Any) -> Hashable:
+    """Return a key that tells values apart as ``value_key`` does, but is not for ``value_from_key``.
 
-    Most values are ints or tuples of ints. These stand for themselves, as no ``identity`` does.
+    Most values are ints or tuples of ints. These stand for themselves, as no ``value_key`` does.
     """
     kind = type(value)
-    return value if kind is int or (kind is tuple and are_ints(value)) else identity(value)
+    return value if kind is int or (kind is tuple and are_ints(value)) else value_key(value)
 
 
 def are_ints(values: Iterable[object]) -> bool:
@@ -205,16 +207,16 @@ def are_ints(values: Iterable[object]) -> bool:
     return _INT.issuperset(map(type, values))
 
 
-def value_of(identified: Any) -> Any:
-    """Return the value of which ``identified`` is the ``identity``."""
-    if len(identified) != 2 or not isinstance(identified[0], type):
-        return tuple(map(value_of, identified))
-    kind, inner = identified
+def value_from_key(key: Any) -> Any:
+    """Return the value of which ``key`` is the ``value_key``."""
+    if len(key) != 2 or not isinstance(key[0], type):
+        return tuple(map(value_from_key, key))
+    kind, inner = key
     if kind is frozenset:
-        return frozenset(map(value_of, inner))
-    return FrozenDict(map(value_of, inner)) if kind is dict else inner
+        return frozenset(map(value_from_key, inner))
+    return FrozenDict(map(value_from_key, inner)) if kind is dict else inner
 
 
-def same(left: Value, right: Value) -> bool:
+def strict_equal(left: Value, right: Value) -> bool:
     """Return whether both are the same value of the same type."""
-    return identity(left) == identity(right)
+    return value_key(left) == value_key(right)

@@ -13,7 +13,7 @@ from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import Nanos
 
 
@@ -42,7 +42,7 @@ a part of a kind that the system chooses at random.
 Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate", "restore"]
 
 
-class Moment(Enum):
+class CrashMoment(Enum):
     """A kind of crash point: a step of a node, such as a write, at which it can be killed.
 
     The first four are steps of a simulated node.  In a live run, Hearsay finds ``ANY`` and the rest
@@ -62,8 +62,16 @@ class Moment(Enum):
     AFTER_RENAME = "after-rename"
 
 
-STEPS: Final = (Moment.ANY, Moment.PERSIST, Moment.PERSISTED, Moment.SEND)
-CALLS: Final = (Moment.ANY, *(moment for moment in Moment if moment not in STEPS))
+SIMULATED_MOMENTS: Final = (
+    CrashMoment.ANY,
+    CrashMoment.PERSIST,
+    CrashMoment.PERSISTED,
+    CrashMoment.SEND,
+)
+SYSCALL_MOMENTS: Final = (
+    CrashMoment.ANY,
+    *(moment for moment in CrashMoment if moment not in SIMULATED_MOMENTS),
+)
 
 
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
@@ -88,7 +96,7 @@ class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
 
     def __post_init__(self) -> None:
         if not -500_000 <= self.ppm <= 1_000_000:
-            raise WrongField("ppm", f"{self.ppm} is not in -500000..1000000")
+            raise BadField("ppm", f"{self.ppm} is not in -500000..1000000")
 
 
 class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
@@ -100,7 +108,7 @@ class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
     def __post_init__(self) -> None:
         for name in ("offset_ns", "period_ns"):
             if getattr(self, name) <= 0:
-                raise WrongField(name, f"{getattr(self, name)} is not positive")
+                raise BadField(name, f"{getattr(self, name)} is not positive")
 
 
 class Full(Struct, frozen=True, tag_field="condition", tag="full"):
@@ -116,7 +124,7 @@ class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync")
 
     def __post_init__(self) -> None:
         if self.latency_ns <= 0:
-            raise WrongField("latency_ns", f"{self.latency_ns} is not positive")
+            raise BadField("latency_ns", f"{self.latency_ns} is not positive")
 
 
 class ReadOnly(Struct, frozen=True, tag_field="condition", tag="read-only"):

@@ -20,15 +20,15 @@ class ImpossibleShape(NemesisError, ValueError):
     """A partition shape needs more nodes than the cluster has."""
 
 
-class NobodyToHit(NemesisError):
+class NoTarget(NemesisError):
     """A fault has no node to hit: its targets are already down, or no majority would be left."""
 
 
-class Missed(NemesisError):
+class FaultFailed(NemesisError):
     """A fault could not be injected into a node, or undone there; the message says why."""
 
 
-class CannotBite(NemesisError):
+class IneffectiveFault(NemesisError):
     """A fault would have no effect, as when it cuts proxies that the nodes' traffic bypasses."""
 
 

@@ -15,23 +15,23 @@ class Evidence:
     does not count as tested.
 
     Attributes:
-        words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
+        description: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
         effect: True if the fault took effect on the system; ``None`` if that is unknown.
     """
 
-    words: str = ""
+    description: str = ""
     effect: bool | None = None
 
 
-UNMET: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
+NO_TRAFFIC: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
 """The ``Evidence`` for a link condition that never affected any traffic."""
 
 
-def together(parts: Iterable[Evidence]) -> Evidence:
+def merge_evidence(parts: Iterable[Evidence]) -> Evidence:
     """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
     found = tuple(parts)
     effects = [part.effect for part in found]
     known = True in effects or (effects and None not in effects)
     # Parts that say the same are mentioned once.
-    words = "; ".join(dict.fromkeys(part.words for part in found if part.words))
-    return Evidence(words, True in effects if known else None)
+    description = "; ".join(dict.fromkeys(part.description for part in found if part.description))
+    return Evidence(description, True in effects if known else None)

@@ -18,81 +18,88 @@ from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
-from hearsay.nemesis.kinds import Form, steps_of
+from hearsay.nemesis.kinds import FaultForm, steps_of
 from hearsay.nemesis.parts import Capability
-from hearsay.nemesis.schedule import Timed
-from hearsay.nemesis.target import All, AnyNode, Follower, Leader, There
-from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
+from hearsay.nemesis.schedule import TimedFault
+from hearsay.nemesis.target import All, AnyNode, Follower, Leader, TriggerNode
+from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
 
-_NOTABLE: Final = "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
+_DEFAULT_LOG_PATTERN: Final = (
+    "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
+)
 """The log lines at which faults strike, unless the system names its own."""
 _QUIET_NS: Final = Nanos(SECOND)
-_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
+_TRIGGER_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
 _AFTER_RESTART_MS: Final = (100, 200, 300, 500, 800)
 _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 
 
-def followed_up(
+def add_follow_up(
     rng: random.Random,
-    first: Sequence[Timed],
-    second: Form,
+    first: Sequence[TimedFault],
+    second: FaultForm,
     window_ns: int,
     catalogue: Catalogue,
-) -> tuple[Sequence[Timed], Sequence[Timed]]:
+) -> tuple[Sequence[TimedFault], Sequence[TimedFault]]:
     """Return the steps of ``first`` and those of its follow-up ``second``; the two never overlap.
 
     The last step of ``first`` may be shortened.  The follow-up is over ``window_ns`` after
     ``first``, unless it is a series that needs longer; one event then sets off all its steps.
     """
     *earlier, last = first
-    trigger = _trigger(rng, last.fault, catalogue)
-    if isinstance(trigger, Leads) and _restarts(last.fault):
+    trigger = _choose_trigger(rng, last.fault, catalogue)
+    if isinstance(trigger, BecomesLeader) and _restarts_node(last.fault):
         # Or the election is over before it is.
         last = replace(last, duration_ns=Nanos(0), holds=False)
-    held_ns = Nanos(window_ns // 4 // MS * MS)
-    after_ns = min(trigger.after_ns, held_ns)
-    steps = steps_of(second, after_ns, held_ns)
-    within_ns = max(window_ns - steps[-1].end_ns, held_ns)
+    duration_ns = Nanos(window_ns // 4 // MS * MS)
+    after_ns = min(trigger.after_ns, duration_ns)
+    steps = steps_of(second, after_ns, duration_ns)
+    within_ns = max(window_ns - steps[-1].end_ns, duration_ns)
     at_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
     return (*earlier, last), [
         replace(
             step,
             at_ns=at_ns,
-            fault=_aimed(step.fault),
+            fault=_target_trigger_node(step.fault),
             when=replace(trigger, after_ns=step.at_ns, within_ns=within_ns),
         )
         for step in steps
     ]
 
 
-def _trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
+def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
     """Draw a trigger; events that ``first`` provokes are likelier than others."""
     hits_leader = isinstance(getattr(first, "target", None), Leader | All)
     deposes = isinstance(first, TransferLeadership) or (
-        hits_leader and (_restarts(first) or isinstance(first, RemoveNode))
+        hits_leader and (_restarts_node(first) or isinstance(first, RemoveNode))
     )
-    pattern = rng.choice(catalogue.log_events or (_NOTABLE,))
+    pattern = rng.choice(catalogue.log_events or (_DEFAULT_LOG_PATTERN,))
     weighted: list[tuple[Trigger, int]] = [
-        (Leads(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS)), 8 if deposes else 1),
-        (LogsLine(pattern, count=1 if catalogue.log_events else rng.choice(_COUNTS)), 4),
-        (ChangesFile("*", _QUIET_NS, count=rng.choice(_COUNTS) if _restarts(first) else 1), 4),
+        (BecomesLeader(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS)), 8 if deposes else 1),
+        (LogsLine(pattern, count=1 if catalogue.log_events else rng.choice(_TRIGGER_COUNTS)), 4),
+        (
+            ChangesFile(
+                "*", _QUIET_NS, count=rng.choice(_TRIGGER_COUNTS) if _restarts_node(first) else 1
+            ),
+            4,
+        ),
     ]
-    if _restarts(first):
+    if _restarts_node(first):
         weighted.append((Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS)), 3))
-    seen = [each for each in weighted if type(each[0]) not in catalogue.unseen]
-    triggers, weights = zip(*(seen or [(Restarts(), 1)]), strict=True)
+    supported = [each for each in weighted if type(each[0]) not in catalogue.unsupported_triggers]
+    triggers, weights = zip(*(supported or [(Restarts(), 1)]), strict=True)
     chosen: Trigger = rng.choices(triggers, weights)[0]
     return chosen
 
 
-def _restarts(fault: Fault) -> bool:
+def _restarts_node(fault: Fault) -> bool:
     return not isinstance(fault, HealAll) and Capability.KILL in fault.needs
 
 
-def _aimed(fault: Fault) -> Fault:
+def _target_trigger_node(fault: Fault) -> Fault:
     """Aim a stock fault that hits a single node at the node where the event happens."""
     is_single = isinstance(getattr(fault, "target", None), Leader | Follower | AnyNode)
     if not is_single or isinstance(fault, Custom | Shun | TransferLeadership):
         return fault
-    aimed: Fault = replace(fault, target=There())
+    aimed: Fault = replace(fault, target=TriggerNode())
     return aimed

@@ -9,19 +9,19 @@ from typing import TypeVar, assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
-from hearsay.nemesis.faults.base import Hit, LinkFault, NodeFault, Scene
+from hearsay.nemesis.faults.base import ClusterView, Hit, LinkFault, NodeFault
 from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.outage import Outage
-from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, Resolved, There
+from hearsay.nemesis.parts import Controls
+from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, ResolvedTarget, TriggerNode
 
 _Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Injected:
+class InjectedFault:
     """An active fault, and what it hit.
 
     Attributes:
@@ -47,90 +47,103 @@ class Injected:
 
 async def inject(
     fault: Fault,
-    parts: Parts,
+    controls: Controls,
     rng: random.Random,
-    held: Collection[Injected] = (),
-    there: NodeId | None = None,
-) -> Injected:
+    active: Collection[InjectedFault] = (),
+    trigger_node: NodeId | None = None,
+) -> InjectedFault:
     """Inject ``fault``, and return once it is active.
 
     If this raises midway, a part of the fault may be active: ``heal_all`` undoes that.
 
     Args:
         fault: The fault to inject.
-        parts: Those of the system to inject it into; its catalogue must allow the fault.
+        controls: Those of the system to inject it into; its catalogue must allow the fault.
         rng: Makes the fault's random choices.
-        held: The faults that are already active; see ``hearsay.nemesis.inject``.
-        there: The node whose event has fired the fault, if it had a trigger.
+        active: The faults that are already active; see ``hearsay.nemesis.inject``.
+        trigger_node: The node whose event has fired the fault, if it had a trigger.
 
     Raises:
-        NobodyToHit: All targets are down already, or hitting them would leave no majority.
-        Missed: The fault failed on each of its nodes.
+        NoTarget: All targets are down already, or hitting them would leave no majority.
+        FaultFailed: The fault failed on each of its nodes.
         UnknownNode: The fault names a node that the system does not have.
         ImpossibleShape: The system has too few nodes for the shape.
     """
     # Asking for the leader takes time, which a fault at an event does not have.
-    leader = await parts.nodes.leader() if there is None or _needs_leader(fault) else None
-    sources = await _sources(fault, parts)
-    damaged = parts.disks.damaged_nodes()
-    scene = Scene(
-        parts.names, leader, rng, sources, parts.roles, there, damaged, parts.names_leaders
+    leader = await controls.nodes.leader() if trigger_node is None or _needs_leader(fault) else None
+    sources = await _sources(fault, controls)
+    damaged = controls.disks.damaged_nodes()
+    view = ClusterView(
+        controls.names,
+        leader,
+        rng,
+        sources,
+        controls.roles,
+        trigger_node,
+        damaged,
+        controls.reports_leader,
     )
-    outage = Outage.of(((other.fault, other.nodes) for other in held), parts.nodes.starting())
+    outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())
     links: frozenset[Link] = frozenset()
     match fault:
         case LinkFault():
-            hit, links = fault.aim(scene)
-            did = [await fault.do(links, parts)]
-            did += [Evidence(outage.lost_majority(hit.nodes, scene))] if fault.silences else []
+            hit, links = fault.choose_links(view)
+            effects = [await fault.inject(links, controls)]
+            effects += (
+                [Evidence(outage.describe_lost_majority(hit.nodes, view))] if fault.silences else []
+            )
         case NodeFault():
-            aim = outage.choose(fault, scene)
-            nodes, evidence = await _do(fault, aim.nodes, parts)
-            hit = Resolved(tuple(nodes), aim.note)
-            did = [evidence]
+            target = outage.choose(fault, view)
+            nodes, evidence = await _inject_node_fault(fault, target.nodes, controls)
+            hit = ResolvedTarget(tuple(nodes), target.note)
+            effects = [evidence]
         case HealAll():
-            hit = Resolved(())
-            did = [Evidence(await heal_all(parts))]
+            hit = ResolvedTarget(())
+            effects = [Evidence(await heal_all(controls))]
         case _:
             assert_never(fault)
-    return Injected(
+    return InjectedFault(
         fault=fault,
         kind=kind_of(fault),
         nodes=hit.nodes,
-        detail=together((Evidence(hit.note), *did)).words,
+        detail=merge_evidence((Evidence(hit.note), *effects)).description,
         links=links,
         leader=leader,
-        effect=together(did).effect,
+        effect=merge_evidence(effects).effect,
     )
 
 
 def _needs_leader(fault: Fault) -> bool:
-    is_plain = isinstance(getattr(fault, "target", None), There | Named | All)
-    return not is_plain or isinstance(fault, Shun)
+    is_explicit = isinstance(getattr(fault, "target", None), TriggerNode | Named | All)
+    return not is_explicit or isinstance(fault, Shun)
 
 
-async def _do(fault: NodeFault, aim: tuple[NodeId, ...], parts: Parts) -> Hit:
+async def _inject_node_fault(
+    fault: NodeFault, targets: tuple[NodeId, ...], controls: Controls
+) -> Hit:
     """Inject ``fault``, and keep the nodes that it silences from being started meanwhile."""
-    missed = set(aim)
+    missed = set(targets)
     if fault.silences:
-        parts.nodes.holds.add(fault, *aim)  # Beforehand: a node may die before ``do`` returns.
+        controls.nodes.holds.add(
+            fault, *targets
+        )  # Beforehand: a node may die before ``inject`` returns.
     try:
-        nodes, evidence = await fault.do(aim, parts)
+        nodes, evidence = await fault.inject(targets, controls)
         missed.difference_update(nodes)
     finally:
-        parts.nodes.holds.lift(fault, *missed)
+        controls.nodes.holds.lift(fault, *missed)
     return nodes, evidence
 
 
-async def _sources(fault: Fault, parts: Parts) -> Mapping[NodeId, NodeId]:
+async def _sources(fault: Fault, controls: Controls) -> Mapping[NodeId, NodeId]:
     """Return each node's sync source if ``fault`` needs that and the system can tell, else {}."""
-    aims = (getattr(fault, name) for name in fault.__struct_fields__)
-    if any(isinstance(aim, ChainRole) for aim in aims):
-        return await parts.nodes.sources()
+    targets = (getattr(fault, name) for name in fault.__struct_fields__)
+    if any(isinstance(target, ChainRole) for target in targets):
+        return await controls.nodes.sources()
     return NO_SOURCES
 
 
-async def undo(injected: Injected, parts: Parts) -> Evidence:
+async def undo(injected: InjectedFault, controls: Controls) -> Evidence:
     """Undo what ``inject`` did, and wait for that to finish.
 
     Returns:
@@ -139,22 +152,22 @@ async def undo(injected: Injected, parts: Parts) -> Evidence:
     fault = injected.fault
     match fault:
         case LinkFault():
-            did = await fault.undo(injected.links, parts)
+            evidence = await fault.undo(injected.links, controls)
         case NodeFault():
-            parts.nodes.holds.lift(fault, *injected.nodes)
-            did = await fault.undo(injected.nodes, parts)
+            controls.nodes.holds.lift(fault, *injected.nodes)
+            evidence = await fault.undo(injected.nodes, controls)
         case HealAll():
-            did = Evidence()
+            evidence = Evidence()
         case _:
             assert_never(fault)
-    if did.effect is not None:
-        return did
+    if evidence.effect is not None:
+        return evidence
     # If the fault never took effect, the reason for that is more useful than "restarted n0".
     reason = injected.detail if injected.effect is False else ""
-    return Evidence("; ".join(filter(None, (reason, did.words))), injected.effect)
+    return Evidence("; ".join(filter(None, (reason, evidence.description))), injected.effect)
 
 
-async def heal_all(parts: Parts) -> str:
+async def heal_all(controls: Controls) -> str:
     """Undo every fault that may be active, on all links and all nodes.
 
     This heals links, clocks and disks, resumes paused nodes, starts dead nodes, undoes the system's
@@ -169,24 +182,24 @@ async def heal_all(parts: Parts) -> str:
         ExceptionGroup: Some steps failed.  All steps are tried before this is raised.
     """
     errors: list[Exception] = []
-    said = [await _try(parts.links.heal(), errors)]
-    for node in parts.names:
-        await _try(parts.clocks.heal_clock(node), errors)
-        await _try(parts.disks.repair_disk(node), errors)
-        await _try(parts.disks.let_live(node), errors)
-    for node in parts.names:
-        await _try(parts.nodes.resume(node), errors)
-    parts.nodes.holds.clear()
-    await _try(parts.nodes.start(*parts.names), errors)
-    if parts.own is not None:
-        said.append(await _try(parts.own.end_faults(), errors))
-    said.append(await _try(parts.members.readmit(parts.names), errors))
+    messages = [await _collect_error(controls.links.heal(), errors)]
+    for node in controls.names:
+        await _collect_error(controls.clocks.heal_clock(node), errors)
+        await _collect_error(controls.disks.repair_disk(node), errors)
+        await _collect_error(controls.disks.cancel_crash(node), errors)
+    for node in controls.names:
+        await _collect_error(controls.nodes.resume(node), errors)
+    controls.nodes.holds.clear()
+    await _collect_error(controls.nodes.start(*controls.names), errors)
+    if controls.custom is not None:
+        messages.append(await _collect_error(controls.custom.end_faults(), errors))
+    messages.append(await _collect_error(controls.members.readmit(controls.names), errors))
     if errors:
         raise ExceptionGroup("some faults could not be undone", errors)
-    return "; ".join(filter(None, said))
+    return "; ".join(filter(None, messages))
 
 
-async def _try(step: Awaitable[_Result], errors: list[Exception]) -> _Result | None:
+async def _collect_error(step: Awaitable[_Result], errors: list[Exception]) -> _Result | None:
     try:
         return await step
     # An error in one step must not keep the others from being tried; ``heal_all`` raises them all.

@@ -14,32 +14,31 @@ from typing import Final, TypeAlias, get_args
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.spelling import did_you_mean, not_one_of
-from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.clock import (
     LEASE_DRIFT_PPM,
-    BumpClock,
-    DriftClock,
-    SkewClock,
-    SlightDrift,
-    StrobeClock,
+    ClockBump,
+    ClockDrift,
+    ClockRate,
+    ClockSkew,
+    ClockStrobe,
 )
 from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
+from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import (
-    FailSync,
-    FillDisk,
-    LosePower,
-    ReadOnlyDisk,
-    SlowDisk,
-    TearLog,
+    CrashTorn,
+    DiskFailSync,
+    DiskFull,
+    DiskReadOnly,
+    DiskSlow,
+    PowerLoss,
 )
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
-    CloseSlowly,
     CutConnections,
-    FlappingPrimary,
+    FlappingPartition,
     HalfOpenConnections,
     Halves,
     Isolate,
@@ -49,20 +48,21 @@ from hearsay.nemesis.faults.network import (
     MajoritiesRing,
     NonTransitive,
     OneWay,
-    RandomDelays,
     RefuseConnections,
     ResetConnections,
     Shun,
     Sieve,
+    SlowCloseConnections,
     SlowLinks,
+    SlowRandom,
     SplitMessages,
     Throttle,
 )
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
-from hearsay.nemesis.partition import RING_MIN
-from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.partition import RING_NODES_MIN
+from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -85,32 +85,32 @@ SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
 class FaultSeries:
     """Faults that are injected one after another at a fixed rate, such as a rolling restart.
 
-    Every ``period_ns`` the next fault begins, and it is undone ``held_ns`` later. After the last of
+    Every ``period_ns`` the next fault begins, and it is undone ``active_ns`` later. After the last of
     ``faults``, the series starts over.
     """
 
     faults: tuple[Fault, ...]
     period_ns: int
-    held_ns: int
+    active_ns: int
 
     def describe(self) -> str:
         """Return the series in words, such as "every 1.2 s, for 500 ms: kill the leader"."""
-        held = f", for {self.held_ns / 1e6:g} ms" if self.held_ns else ", undone at once"
+        duration = f", for {self.active_ns / 1e6:g} ms" if self.active_ns else ", undone at once"
         if isinstance(self.faults[0], Custom):  # It is in a series if there is nothing to undo.
-            held = ""
+            duration = ""
         what = ", ".join(dict.fromkeys(fault.describe() for fault in self.faults))
-        return f"every {self.period_ns / 1e9:g} s{held}: {what}"
+        return f"every {self.period_ns / 1e9:g} s{duration}: {what}"
 
-    def steps(self, at_ns: int, duration_ns: int) -> tuple[Timed, ...]:
+    def steps(self, at_ns: int, duration_ns: int) -> tuple[TimedFault, ...]:
         """Return the timed faults of this series, from ``at_ns`` on for about ``duration_ns``.
 
         Every fault occurs at least once, even if that takes longer.
         """
         count = max(len(self.faults), duration_ns // self.period_ns)
         return tuple(
-            Timed(
+            TimedFault(
                 at_ns=Nanos(at_ns + number * self.period_ns),
-                duration_ns=Nanos(self.held_ns),
+                duration_ns=Nanos(self.active_ns),
                 fault=self.faults[number % len(self.faults)],
             )
             for number in range(count)
@@ -127,8 +127,8 @@ class Simultaneous:
         return ", and ".join(fault.describe() for fault in self.faults)
 
 
-Form: TypeAlias = Fault | FaultSeries | Simultaneous
-Forms: TypeAlias = Callable[[Sequence[NodeId]], Sequence[Form]]
+FaultForm: TypeAlias = Fault | FaultSeries | Simultaneous
+FormsFactory: TypeAlias = Callable[[Sequence[NodeId]], Sequence[FaultForm]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,15 +142,15 @@ class FaultKind:
     """
 
     summary: str
-    forms: Forms | None = None
+    forms: FormsFactory | None = None
 
 
-def always(*forms: Form) -> Forms:
+def fixed_forms(*forms: FaultForm) -> FormsFactory:
     """Return the forms of a kind that has the same ones in every cluster."""
     return lambda _: forms
 
 
-def forms_of(name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]) -> list[Form]:
+def forms_of(name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]) -> list[FaultForm]:
     """Return the forms of a kind or variant for which ``nodes`` are enough; perhaps none."""
     if (forms := kinds[name].forms) is not None:
         return [it for it in forms(nodes) if all(_fits(one, nodes) for one in faults_of([it]))]
@@ -179,7 +179,7 @@ def with_variants(name: str) -> list[str]:
 
 
 @cache
-def is_usual(name: str) -> bool:
+def is_default_variant(name: str) -> bool:
     """Return whether ``name`` is a variant that its kind alone stands for, among others."""
     if name not in variants_of(kind := without_variant(name)):
         return False
@@ -187,27 +187,27 @@ def is_usual(name: str) -> bool:
     return first in forms_of(kind, SAMPLE_NODES, FAULT_KINDS)
 
 
-def why_unknown(name: str, known: Collection[str]) -> str:
+def unknown_kind_message(name: str, known: Collection[str]) -> str:
     """Return the message for a ``name`` that is not among the ``known`` kinds and variants."""
     kinds = dict.fromkeys(map(without_variant, known))
     if siblings := [it for it in known if it.startswith(f"{without_variant(name)}:")]:
         return not_one_of(name, siblings)
-    if not did_you_mean(name, kinds) and (question := did_you_mean(name, known)):
-        return f"{name!r} is unknown; {question}"
+    if not did_you_mean(name, kinds) and (suggestion := did_you_mean(name, known)):
+        return f"{name!r} is unknown; {suggestion}"
     return not_one_of(name, kinds)
 
 
-def steps_of(form: Form, at_ns: int, duration_ns: int) -> Sequence[Timed]:
+def steps_of(form: FaultForm, at_ns: int, duration_ns: int) -> Sequence[TimedFault]:
     """Return the timed faults of ``form``; a series may take longer than ``duration_ns``."""
     if isinstance(form, FaultSeries):
         return form.steps(at_ns, duration_ns)
     return [
-        Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=fault)
+        TimedFault(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=fault)
         for fault in faults_of([form])
     ]
 
 
-def faults_of(forms: Iterable[Form]) -> tuple[Fault, ...]:
+def faults_of(forms: Iterable[FaultForm]) -> tuple[Fault, ...]:
     """Return the distinct faults in ``forms``, with those that have several unpacked."""
     found: dict[Fault, None] = {}
     for form in forms:
@@ -217,7 +217,7 @@ def faults_of(forms: Iterable[Form]) -> tuple[Fault, ...]:
     return tuple(found)
 
 
-def names_in(forms: Iterable[Form]) -> tuple[str, ...]:
+def names_in(forms: Iterable[FaultForm]) -> tuple[str, ...]:
     """Return the distinct names that the faults in ``forms`` have in journals."""
     return tuple(dict.fromkeys(map(kind_of, faults_of(forms))))
 
@@ -225,17 +225,17 @@ def names_in(forms: Iterable[Form]) -> tuple[str, ...]:
 # --- forms that depend on the cluster, or that several names share -----------------
 
 
-def _partitions(nodes: Sequence[NodeId]) -> Sequence[Form]:
+def _partitions(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
     shapes: list[Fault] = [Isolate(Leader()), OneWay(Leader(), All()), OneWay(All(), Leader())]
     if len(nodes) >= 3:
         shapes += [Isolate(Follower()), Bridge(), Halves(), Shun(Minority()), Sieve(0.3)]
-    if len(nodes) >= RING_MIN:
+    if len(nodes) >= RING_NODES_MIN:
         shapes += [Halves(LeaderSide.MINORITY), Halves(LeaderSide.MAJORITY), MajoritiesRing()]
     return shapes
 
 
-def _on_nodes(fault: Callable[[Target], Fault]) -> Forms:
-    def forms(nodes: Sequence[NodeId]) -> Sequence[Form]:
+def _on_nodes(fault: Callable[[Target], Fault]) -> FormsFactory:
+    def forms(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
         targets: list[Target] = [Leader(), Follower()]
         if minority_size(len(nodes)) > 1:
             targets.append(Minority())
@@ -244,38 +244,38 @@ def _on_nodes(fault: Callable[[Target], Fault]) -> Forms:
     return forms
 
 
-def _on_links(fault: Callable[[Target], Fault]) -> Forms:
-    return always(fault(Leader()), fault(AnyNode()), fault(All()))
+def _on_links(fault: Callable[[Target], Fault]) -> FormsFactory:
+    return fixed_forms(fault(Leader()), fault(AnyNode()), fault(All()))
 
 
-def _series(period_ms: int, held_ms: int, *faults: Fault) -> FaultSeries:
-    return FaultSeries(faults=faults, period_ns=period_ms * MS, held_ns=held_ms * MS)
+def _series(period_ms: int, active_ms: int, *faults: Fault) -> FaultSeries:
+    return FaultSeries(faults=faults, period_ns=period_ms * MS, active_ns=active_ms * MS)
 
 
-def _each_of(nodes: Sequence[NodeId]) -> list[Target]:
+def _single_node_targets(nodes: Sequence[NodeId]) -> list[Target]:
     return [Named((node,)) for node in nodes]
 
 
-def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[Form]:
-    victims: list[Target] = [Leader(), *_each_of(nodes)]
-    return [_series(1_200, 0, *[Kill(whom)] * 3) for whom in victims]
+def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+    victims: list[Target] = [Leader(), *_single_node_targets(nodes)]
+    return [_series(1_200, 0, *[Kill(target)] * 3) for target in victims]
 
 
-def _rolling(nodes: Sequence[NodeId]) -> Sequence[Form]:
+def _rolling(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
     return [
-        _series(1_500, held_ms, *(fault(whom) for whom in _each_of(nodes)))
-        for fault, held_ms in ((Terminate, 0), (Kill, 0), (Pause, 1_000))
+        _series(1_500, active_ms, *(fault(target) for target in _single_node_targets(nodes)))
+        for fault, active_ms in ((Terminate, 0), (Kill, 0), (Pause, 1_000))
     ]
 
 
-def _damages(nodes: Sequence[NodeId]) -> Sequence[Form]:
+def _damages(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
     noticeable = (FlipBit(Leader()), ZeroBlock(AnyNode()))
     if len(nodes) == 1:  # Without another copy, nobody can tell that the newest data are missing.
         return noticeable
-    return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), LoseDisk(AnyNode()))
+    return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), WipeDisk(AnyNode()))
 
 
-def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[Form]:
+def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
     first, *others = _on_nodes(RemoveNode)(nodes)
     return (first, TransferLeadership(Follower()), *others)
 
@@ -284,26 +284,38 @@ def _ms(time_ms: int) -> Nanos:
     return Nanos(time_ms * MS)
 
 
-_CRAWL: Final = Slow(_ms(300), _ms(200), Distribution.PARETO)
-_LATE_ENDS: Final = tuple(
-    _series(600, 1_500, CloseSlowly(All(), _ms(late_ms)), Kill(whom))
-    for whom, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
+_VERY_SLOW: Final = Slow(_ms(300), _ms(200), Distribution.PARETO)
+_SLOW_CLOSES: Final = tuple(
+    _series(600, 1_500, SlowCloseConnections(All(), _ms(late_ms)), Kill(target))
+    for target, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
-_CALLS: Final = tuple(
-    fault(whom, probability=probability)
-    for whom, probability in ((Leader(), 0.5), (All(), 0.1))
+_CALL_FAULTS: Final = tuple(
+    fault(target, probability=probability)
+    for target, probability in ((Leader(), 0.5), (All(), 0.1))
     for fault in get_args(AnyCallFault)
 )
 _RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
 _CRASHES: Final = tuple(
     # Half of them come before a write: only there does a crash lose data without a power loss.
-    _series(2_400, 600, CrashAt(Leader(), Moment.BEFORE_WRITE, count), second, third)
+    _series(2_400, 600, CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count), second, third)
     for count, second, third in (
-        (1, CrashAt(Leader(), Moment.BEFORE_RENAME), CrashAt(AnyNode(), Moment.BEFORE_WRITE, 2)),
-        (2, CrashAt(Leader(), Moment.AFTER_SYNC), CrashAt(AnyNode(), Moment.BEFORE_WRITE)),
-        (1, CrashAt(AnyNode(), Moment.ANY, 4), CrashAt(Leader(), Moment.BEFORE_WRITE, 3)),
-        (3, CrashAt(AnyNode(), Moment.BEFORE_SYNC, 2), CrashAt(Leader(), Moment.ANY, 3)),
-        (2, CrashAt(Leader(), Moment.AFTER_WRITE), CrashAt(AnyNode(), Moment.AFTER_RENAME)),
+        (
+            1,
+            CrashAt(Leader(), CrashMoment.BEFORE_RENAME),
+            CrashAt(AnyNode(), CrashMoment.BEFORE_WRITE, 2),
+        ),
+        (
+            2,
+            CrashAt(Leader(), CrashMoment.AFTER_SYNC),
+            CrashAt(AnyNode(), CrashMoment.BEFORE_WRITE),
+        ),
+        (1, CrashAt(AnyNode(), CrashMoment.ANY, 4), CrashAt(Leader(), CrashMoment.BEFORE_WRITE, 3)),
+        (3, CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, 2), CrashAt(Leader(), CrashMoment.ANY, 3)),
+        (
+            2,
+            CrashAt(Leader(), CrashMoment.AFTER_WRITE),
+            CrashAt(AnyNode(), CrashMoment.AFTER_RENAME),
+        ),
     )
 )
 _TRANSFERS: Final = (TransferLeadership(Follower()), TransferLeadership(AnyNode()))
@@ -321,21 +333,23 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "partition:sieve": FaultKind("each link is cut by chance, in each direction"),
     "partition:non-transitive": FaultKind(
         "two nodes do not hear each other, but all others hear both",
-        always(NonTransitive(), NonTransitive(how=_CRAWL)),
+        fixed_forms(NonTransitive(), NonTransitive(how=_VERY_SLOW)),
     ),
     "partition:flapping": FaultKind(
         "nodes are isolated in turn, so that the majority keeps changing",
-        always(FlappingPrimary(_ms(1_000)), FlappingPrimary(_ms(300))),
+        fixed_forms(FlappingPartition(_ms(1_000)), FlappingPartition(_ms(300))),
     ),
     "partition:slow": FaultKind(
         "the cluster is split by slow links instead of cuts",
-        always(
-            Isolate(Leader(), how=_CRAWL), Halves(how=_CRAWL), OneWay(Leader(), All(), how=_CRAWL)
+        fixed_forms(
+            Isolate(Leader(), how=_VERY_SLOW),
+            Halves(how=_VERY_SLOW),
+            OneWay(Leader(), All(), how=_VERY_SLOW),
         ),
     ),
     "slow": FaultKind(
         "links get slower",
-        always(
+        fixed_forms(
             SlowLinks(Leader(), _ms(100), _ms(50)),
             SlowLinks(AnyNode(), _ms(300), _ms(100)),
             SlowLinks(All(), _ms(20), _ms(20)),
@@ -344,19 +358,21 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "slow:uniform": FaultKind("links get a latency with uniform jitter"),
     "slow:random": FaultKind(
         "links get random delays: normal, exponential or Pareto",
-        always(
-            RandomDelays(Leader(), _ms(60), _ms(40), Distribution.NORMAL),
-            RandomDelays(AnyNode(), _ms(100), _ms(100), Distribution.EXPONENTIAL),
-            RandomDelays(All(), _ms(10), _ms(10), Distribution.PARETO),
+        fixed_forms(
+            SlowRandom(Leader(), _ms(60), _ms(40), Distribution.NORMAL),
+            SlowRandom(AnyNode(), _ms(100), _ms(100), Distribution.EXPONENTIAL),
+            SlowRandom(All(), _ms(10), _ms(10), Distribution.PARETO),
         ),
     ),
     "slow:throttle": FaultKind(
         "links carry only a few bytes a second",
-        always(Throttle(Leader(), 20_000), Throttle(AnyNode(), 2_000), Throttle(All(), 50_000)),
+        fixed_forms(
+            Throttle(Leader(), 20_000), Throttle(AnyNode(), 2_000), Throttle(All(), 50_000)
+        ),
     ),
     "lossy": FaultKind(
         "messages are lost, repeated and reordered",
-        always(
+        fixed_forms(
             LossyLinks(All(), loss=0.1, duplication=0.1, straggling=0.1),
             LossyLinks(Leader(), loss=0.3),
             LossyLinks(AnyNode(), straggling=0.5),
@@ -364,7 +380,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         ),
     ),
     "connections": FaultKind(
-        "connections break", always(ResetConnections(Leader()), ResetConnections(All()))
+        "connections break", fixed_forms(ResetConnections(Leader()), ResetConnections(All()))
     ),
     "connections:reset": FaultKind("all connections of a node are broken once"),
     "connections:refuse": FaultKind(
@@ -375,19 +391,20 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "connections:limit": FaultKind(
         "links allow only a few connections at a time",
-        always(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
+        fixed_forms(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
     ),
     "connections:slow-close": FaultKind(
-        "nodes die, and their peers learn late that connections ended", always(*_LATE_ENDS)
+        "nodes die, and their peers learn late that connections ended", fixed_forms(*_SLOW_CLOSES)
     ),
     "connections:split": FaultKind(
-        "messages arrive in small pieces", always(SplitMessages(All()), SplitMessages(AnyNode()))
+        "messages arrive in small pieces",
+        fixed_forms(SplitMessages(All()), SplitMessages(AnyNode())),
     ),
     "connections:cut": FaultKind(
         "connections end in the middle of a message",
-        always(CutConnections(All()), CutConnections(Leader(), 0.3)),
+        fixed_forms(CutConnections(All()), CutConnections(Leader(), 0.3)),
     ),
-    "calls": FaultKind("single remote procedure calls go wrong", always(*_CALLS)),
+    "calls": FaultKind("single remote procedure calls go wrong", fixed_forms(*_CALL_FAULTS)),
     **{
         f"calls:{how.value}": FaultKind(f"single calls {phrase}")
         for how, phrase in RPC_FAULT_PHRASES.items()
@@ -399,92 +416,95 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "kill:restart": FaultKind(
         "processes are ended and immediately restarted",
-        always(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
+        fixed_forms(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
     ),
     "kill:loop": FaultKind("one node is killed again after each restart", _crash_loops),
     "kill:rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
     "kill:all": FaultKind(
         "all nodes are down at the same time",
-        always(Kill(All()), Terminate(All()), Pause(All()), LosePower(All())),
+        fixed_forms(Kill(All()), Terminate(All()), Pause(All()), PowerLoss(All())),
     ),
     "pause": FaultKind("processes are stopped (SIGSTOP) and resumed later", _on_nodes(Pause)),
     "crash": FaultKind(
-        "processes crash at critical moments, such as between sync and answer", always(*_CRASHES)
+        "processes crash at critical moments, such as between sync and answer",
+        fixed_forms(*_CRASHES),
     ),
     "crash:at-call": FaultKind("a process is killed just before or after a write, sync or rename"),
     "crash:torn": FaultKind(
         "nodes are killed during a write, which leaves half a record in the log",
-        always(TearLog(Leader()), TearLog(Follower()), TearLog(All())),
+        fixed_forms(CrashTorn(Leader()), CrashTorn(Follower()), CrashTorn(All())),
     ),
     "power": FaultKind(
         "machines lose power, so unsynced writes are lost",
-        always(
-            LosePower(Leader()),
-            LosePower(AnyNode(), torn=True),
-            LosePower(All()),
-            LosePower(All(), torn=True),
+        fixed_forms(
+            PowerLoss(Leader()),
+            PowerLoss(AnyNode(), torn=True),
+            PowerLoss(All()),
+            PowerLoss(All(), torn=True),
         ),
     ),
     "disk": FaultKind(
         "disks are full, slow or read-only, or fail to sync",
-        always(
-            SlowDisk(Leader(), _ms(300)),
-            FillDisk(Leader()),
-            FailSync(AnyNode()),
-            ReadOnlyDisk(Leader()),
-            FillDisk(All()),
-            SlowDisk(AnyNode(), _ms(2_000)),
+        fixed_forms(
+            DiskSlow(Leader(), _ms(300)),
+            DiskFull(Leader()),
+            DiskFailSync(AnyNode()),
+            DiskReadOnly(Leader()),
+            DiskFull(All()),
+            DiskSlow(AnyNode(), _ms(2_000)),
         ),
     ),
     "disk:full": FaultKind("writes fail because there is no room"),
     "disk:quota": FaultKind(
         "there is no room but that of the files that a node deletes",
-        always(FillDisk(Leader(), reclaims=True), FillDisk(All(), reclaims=True)),
+        fixed_forms(DiskFull(Leader(), reclaims=True), DiskFull(All(), reclaims=True)),
     ),
     "disk:slow": FaultKind("every sync returns late"),
     "disk:read-only": FaultKind("every change of a file fails"),
     "disk:fail-sync": FaultKind("the next sync fails"),
     "damage": FaultKind("files are corrupted, cut short, set back or lost", _damages),
     "damage:flip-bit": FaultKind(
-        "one bit of a file is flipped", always(FlipBit(Leader()), FlipBit(Follower()))
+        "one bit of a file is flipped", fixed_forms(FlipBit(Leader()), FlipBit(Follower()))
     ),
     "damage:zero-block": FaultKind("a block of a file is overwritten with zeros"),
-    "damage:truncate": FaultKind("a file loses its end", always(TruncateFile(AnyNode()))),
+    "damage:truncate": FaultKind("a file loses its end", fixed_forms(TruncateFile(AnyNode()))),
     "damage:restore": FaultKind(
-        "files are replaced by older copies", always(RestoreFile(AnyNode()))
+        "files are replaced by older copies", fixed_forms(RestoreFile(AnyNode()))
     ),
-    "damage:wipe": FaultKind("a node loses all its data", always(LoseDisk(AnyNode()))),
+    "damage:wipe": FaultKind("a node loses all its data", fixed_forms(WipeDisk(AnyNode()))),
     "clock": FaultKind(
         "clocks are set forward or back, or run far too fast or slow",
-        always(
-            BumpClock(Leader(), 10 * SECOND),
-            BumpClock(AnyNode(), -2 * SECOND),
-            BumpClock(AnyNode(), 500 * MS),
-            DriftClock(Leader(), -400_000),
-            DriftClock(AnyNode(), 1_000_000),
+        fixed_forms(
+            ClockBump(Leader(), 10 * SECOND),
+            ClockBump(AnyNode(), -2 * SECOND),
+            ClockBump(AnyNode(), 500 * MS),
+            ClockRate(Leader(), -400_000),
+            ClockRate(AnyNode(), 1_000_000),
         ),
     ),
     "clock:bump": FaultKind("wall clocks are set forward or back, and run on from there"),
     "clock:rate": FaultKind("clocks run far too fast or slow"),
     "clock:strobe": FaultKind(
         "wall clocks jump forward and back all the time",
-        always(
-            StrobeClock(Leader(), _ms(200), _ms(100)),
-            StrobeClock(Follower(), _ms(2_000), _ms(500)),
-            StrobeClock(All(), _ms(50), _ms(20)),
+        fixed_forms(
+            ClockStrobe(Leader(), _ms(200), _ms(100)),
+            ClockStrobe(Follower(), _ms(2_000), _ms(500)),
+            ClockStrobe(All(), _ms(50), _ms(20)),
         ),
     ),
     "clock:skew": FaultKind(
         "wall clocks are set wrong and corrected, as by an operator or NTP",
-        always(
-            SkewClock(Leader(), 8 * SECOND),
-            SkewClock(AnyNode(), -8 * SECOND),
-            SkewClock(All(), 3_600 * SECOND),
+        fixed_forms(
+            ClockSkew(Leader(), 8 * SECOND),
+            ClockSkew(AnyNode(), -8 * SECOND),
+            ClockSkew(All(), 3_600 * SECOND),
         ),
     ),
     "clock:drift": FaultKind(
         "clocks drift apart, too little to break leases",
-        always(SlightDrift(Leader(), -LEASE_DRIFT_PPM), SlightDrift(Follower(), LEASE_DRIFT_PPM)),
+        fixed_forms(
+            ClockDrift(Leader(), -LEASE_DRIFT_PPM), ClockDrift(Follower(), LEASE_DRIFT_PPM)
+        ),
     ),
     "membership": FaultKind(
         "nodes are removed and added again, and leadership is transferred", _membership_changes
@@ -492,15 +512,15 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "membership:remove": FaultKind("nodes are removed from the cluster, and added again"),
     "membership:transfer": FaultKind(
         "leadership is handed to another node; that counts only if the leader changes",
-        always(*_TRANSFERS),
+        fixed_forms(*_TRANSFERS),
     ),
     "membership:replace": FaultKind(
         "machines are replaced by empty ones",
-        always(ReplaceNode(Leader()), ReplaceNode(Follower())),
+        fixed_forms(ReplaceNode(Leader()), ReplaceNode(Follower())),
     ),
     "membership:storm": FaultKind(
         "leadership is transferred again and again",
-        always(*(_series(500, 0, fault) for fault in _TRANSFERS)),
+        fixed_forms(*(_series(500, 0, fault) for fault in _TRANSFERS)),
     ),
 }
 """Every kind, followed by its variants."""

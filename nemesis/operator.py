@@ -7,41 +7,41 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Gen
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.mistakes import Raised, defined_at
+from hearsay.base.mistakes import UserException, defined_at
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.nemesis.errors import Missed
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.errors import FaultFailed
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.system_under_test.custom_faults import fault_methods
-from hearsay.system_under_test.nodes.hooks import Attachment
+from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.nodes import Nodes
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.user_code.guarded import ORDER_MAX_S, about
+from hearsay.system_under_test.user_code.guarded import CONTROL_TIMEOUT_S, node_arguments
 from hearsay.system_under_test.user_code.threads import UserThread
 
-READMISSION_MAX_S: Final = 15.0
-TRANSFER_MAX_S: Final = 5.0
+READMIT_TIMEOUT_S: Final = 15.0
+TRANSFER_TIMEOUT_S: Final = 5.0
 _RETRY_INTERVAL_S: Final = 0.25
 _LEADER_INTERVAL_S: Final = 0.05
 
-_Steps: TypeAlias = Generator[object, None, object] | AsyncGenerator[object, None]
+_FaultGenerator: TypeAlias = Generator[object, None, object] | AsyncGenerator[object, None]
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _ActiveFault:
     """A fault that waits at its ``yield``.
 
     Both its halves run in one thread, since a driver's connection may be tied to that.
     """
 
     method: Callable[..., Any]
-    steps: _Steps
+    generator: _FaultGenerator
     thread: UserThread
 
 
-class Operator(Attachment):
-    """The ``OwnFaults`` and the ``MemberControl`` of a live run.
+class Operator(NodeHooks):
+    """The ``CustomFaultControl`` and the ``MemberControl`` of a live run.
 
     Attributes:
         removed: The nodes that may be out of the cluster, and whether they certainly are.
@@ -51,124 +51,137 @@ class Operator(Attachment):
         self.removed: Final[dict[str, bool]] = {}
         self._nodes = nodes
         self._guarded = nodes.guarded
-        self._held: dict[tuple[str, NodeId], _Held] = {}
-        self._departed: set[str] = set()
+        self._active: dict[tuple[str, NodeId], _ActiveFault] = {}
+        self._exited: set[str] = set()
 
     # --- the system's own faults -----------------------------------------------
 
     async def begin_fault(self, name: str, node: NodeId) -> Evidence:
-        if (name, node) in self._held:  # The inner one would restore the outer one's damage.
-            raise Missed(f"{name} is already active on {node}")
-        own = fault_methods(self._guarded.system)[name]
-        answer = await self._call(own.method, own.method, *self._about(own.method, node))
+        if (name, node) in self._active:  # The inner one would restore the outer one's damage.
+            raise FaultFailed(f"{name} is already active on {node}")
+        custom = fault_methods(self._guarded.system)[name]
+        answer = await self._call(
+            custom.method, custom.method, *self._arguments_for(custom.method, node)
+        )
         if isinstance(answer, Generator | AsyncGenerator):
             # It is held from now on, so that it is undone even if the run ends before it yields.
-            self._held[name, node] = held = _Held(own.method, answer, UserThread())
+            self._active[name, node] = active = _ActiveFault(custom.method, answer, UserThread())
             try:
-                answer = await self._advance(held, must_yield=True)
-            except Missed:
-                self._held.pop((name, node)).thread.close()
+                answer = await self._advance(active, must_yield=True)
+            except FaultFailed:
+                self._active.pop((name, node)).thread.close()
                 raise
-        return Evidence(self._text(own.method, answer) or own.summary, effect=True)
+        return Evidence(self._require_text(custom.method, answer) or custom.summary, effect=True)
 
     async def end_fault(self, name: str, nodes: Sequence[NodeId]) -> Evidence:
-        said, misses = [], []
-        for node in (node for node in nodes if (name, node) in self._held):
-            if not self._nodes.is_awake(node):  # A generator has only one try.
-                misses.append(f"{node} is out of action, so {name} is undone at the end")
+        evidence, errors = [], []
+        for node in (node for node in nodes if (name, node) in self._active):
+            if not self._nodes.is_active(node):  # A generator has only one try.
+                errors.append(f"{node} is out of action, so {name} is undone at the end")
                 continue
             try:
-                said.append(Evidence(await self._end(name, node)))
-            except Missed as miss:
-                misses.append(str(miss))
-        if misses:
-            raise Missed("; ".join(misses))
-        return together(said)
+                evidence.append(Evidence(await self._end(name, node)))
+            except FaultFailed as error:
+                errors.append(str(error))
+        if errors:
+            raise FaultFailed("; ".join(errors))
+        return merge_evidence(evidence)
 
     async def end_faults(self) -> str:
-        said = []
-        for name, node in reversed(tuple(self._held)):
+        messages = []
+        for name, node in reversed(tuple(self._active)):
             try:
-                said.append(await self._end(name, node))
-            except Missed as miss:
-                said.append(f"undoing failed: {miss}")
-        return "; ".join(filter(None, said))
+                messages.append(await self._end(name, node))
+            except FaultFailed as error:
+                messages.append(f"undoing failed: {error}")
+        return "; ".join(filter(None, messages))
 
     async def _end(self, name: str, node: NodeId) -> str:
-        held = self._held.pop((name, node))
+        active = self._active.pop((name, node))
         try:
-            return self._text(held.method, await self._advance(held, must_yield=False))
+            return self._require_text(active.method, await self._advance(active, must_yield=False))
         finally:
-            held.thread.close()
+            active.thread.close()
 
-    async def _advance(self, held: _Held, *, must_yield: bool) -> object:
+    async def _advance(self, active: _ActiveFault, *, must_yield: bool) -> object:
         """Run the next half of a fault, and return what it yields or returns."""
-        step = _next if isinstance(held.steps, Generator) else _anext
-        has_yielded, answer = await self._call(held.method, step, held.steps, thread=held.thread)
+        step = _next if isinstance(active.generator, Generator) else _anext
+        has_yielded, answer = await self._call(
+            active.method, step, active.generator, thread=active.thread
+        )
         if has_yielded != must_yield:
-            raise self._mistake(held.method, "a fault that holds must yield exactly once")
+            raise self._user_error(active.method, "a fault that holds must yield exactly once")
         return answer
 
     # --- membership ------------------------------------------------------------
 
     async def remove(self, node: NodeId) -> Evidence:
-        out = [other for other, is_certain in self.removed.items() if is_certain]
-        if node in out or len(out) == len(self._nodes.all) - 1:
-            raise Missed(f"{node} is {'removed already' if node in out else 'the last member'}")
+        removed = [other for other, is_certain in self.removed.items() if is_certain]
+        if node in removed or len(removed) == len(self._nodes.all) - 1:
+            raise FaultFailed(
+                f"{node} is {'removed already' if node in removed else 'the last member'}"
+            )
         self.removed[node] = False  # A request whose answer is lost may still be carried out.
-        did = await self._order("remove_node", node, f"{node} was removed")
-        self.removed[node] = bool(did.effect)
-        return did
+        evidence = await self._change_membership("remove_node", node, f"{node} was removed")
+        self.removed[node] = bool(evidence.effect)
+        return evidence
 
     async def readmit(self, nodes: Collection[NodeId]) -> str:
-        said = []
-        over = loop_deadline(READMISSION_MAX_S)
+        messages = []
+        expired = loop_deadline(READMIT_TIMEOUT_S)
         for node in (node for node in nodes if node in self.removed):
             while True:
-                did = await self._order("add_node", node, f"{node} was added")
-                if did.effect or not self.removed[node] or over() or self._guarded.wrong:
+                evidence = await self._change_membership("add_node", node, f"{node} was added")
+                if (
+                    evidence.effect
+                    or not self.removed[node]
+                    or expired()
+                    or self._guarded.user_error
+                ):
                     break
                 await pause(_RETRY_INTERVAL_S)
-            said.append(did.words)
-            if did.effect:
+            messages.append(evidence.description)
+            if evidence.effect:
                 del self.removed[node]
-                if node in self._departed:
-                    self._departed.remove(node)
+                if node in self._exited:
+                    self._exited.remove(node)
                     self._nodes.holds.lift(self, node)
                     await self._nodes.start(node)
-        return "; ".join(said)
+        return "; ".join(messages)
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         try:
             await start()
         except ProcessFailed:
-            if not self._departs(node):
+            if not self._accept_exit(node):
                 raise
 
-    def explains(self, death: Death) -> bool:
-        return self._departs(death.name)
+    def handle_exit(self, death: UnexpectedExit) -> bool:
+        return self._accept_exit(death.name)
 
-    def _departs(self, node: str) -> bool:
+    def _accept_exit(self, node: str) -> bool:
         """Return whether ``node`` may exit because it was removed; it then stays down."""
         if node not in self.removed or getattr(self._guarded.system, "outlives_removal", False):
             return False
-        self._departed.add(node)
+        self._exited.add(node)
         self._nodes.holds.add(self, node)
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:
         """Request a transfer.  Where leaders can be seen, it counts only if the leader changes."""
         before = await self._nodes.leader()
-        did = await self._order("transfer_leadership", target, "leadership was handed over")
-        if did.effect is False or not self._nodes.shows_leader():
-            return did
+        evidence = await self._change_membership(
+            "transfer_leadership", target, "leadership was handed over"
+        )
+        if evidence.effect is False or not self._nodes.reports_leader():
+            return evidence
         if before == target:
             return Evidence(f"{target} was the leader already", effect=False)
-        over = loop_deadline(TRANSFER_MAX_S)
-        while (leader := await self._nodes.leader()) in (None, before) and not over():
+        expired = loop_deadline(TRANSFER_TIMEOUT_S)
+        while (leader := await self._nodes.leader()) in (None, before) and not expired():
             await pause(_LEADER_INTERVAL_S)
         if leader == target:
-            return Evidence(did.words, effect=True)
+            return Evidence(evidence.description, effect=True)
         has_changed = None not in (before, leader) and leader != before
         message = f"a transfer was requested, but {leader or 'no node'} leads"
         return Evidence(message, effect=has_changed)
@@ -177,22 +190,22 @@ class Operator(Attachment):
         """Undo what is still active because the run has ended before it could heal."""
         await self.end_faults()
         for node in tuple(self.removed):
-            await self._order("add_node", NodeId(node), "")
+            await self._change_membership("add_node", NodeId(node), "")
 
-    async def _order(self, name: str, node: NodeId, success: str) -> Evidence:
+    async def _change_membership(self, name: str, node: NodeId, success: str) -> Evidence:
         method = self._guarded.method(name)
         try:
-            answer = await self._call(method, method, *self._about(method, node))
-        except Missed as miss:
-            return Evidence(str(miss), effect=False)
+            answer = await self._call(method, method, *self._arguments_for(method, node))
+        except FaultFailed as error:
+            return Evidence(str(error), effect=False)
         if isinstance(answer, Evidence):
             return answer
         return Evidence(answer if answer and isinstance(answer, str) else success, effect=True)
 
     # --- running the methods ---------------------------------------------------
 
-    def _about(self, method: Callable[..., Any], node: NodeId) -> tuple[object, ...]:
-        return about(method, self._nodes[node], self._nodes.all)
+    def _arguments_for(self, method: Callable[..., Any], node: NodeId) -> tuple[object, ...]:
+        return node_arguments(method, self._nodes[node], self._nodes.all)
 
     async def _call(
         self,
@@ -204,39 +217,41 @@ class Operator(Attachment):
         """Return the result of ``function``, which runs ``method`` or a half of it.
 
         Raises:
-            Missed: It failed. If that is the user's mistake, the run is also told to heal and end.
+            FaultFailed: It failed. If that is the user's mistake, the run is also told to heal and end.
         """
         try:
-            async with asyncio.timeout(ORDER_MAX_S):
+            async with asyncio.timeout(CONTROL_TIMEOUT_S):
                 return await self._guarded.run(function, *arguments, thread=thread)
         except TimeoutError as error:
-            late = f"it did not return within {ORDER_MAX_S:g} s; give its requests a time limit"
-            raise self._mistake(method, late) from error
-        except Raised as error:
-            if error.is_mistake:
-                self._guarded.blame_fault(f"{method.__name__}(): {error}")
-            raise Missed(f"{method.__name__}(): {error}") from error
+            message = (
+                f"it did not return within {CONTROL_TIMEOUT_S:g} s; give its requests a time limit"
+            )
+            raise self._user_error(method, message) from error
+        except UserException as error:
+            if error.is_user_error:
+                self._guarded.report_fatal_user_error(f"{method.__name__}(): {error}")
+            raise FaultFailed(f"{method.__name__}(): {error}") from error
 
-    def _text(self, method: Callable[..., Any], answer: object) -> str:
+    def _require_text(self, method: Callable[..., Any], answer: object) -> str:
         if answer is None or isinstance(answer, str):
             return answer or ""
-        raise self._mistake(method, f"it gave {answer!r:.80}, neither a string nor None")
+        raise self._user_error(method, f"it gave {answer!r:.80}, neither a string nor None")
 
-    def _mistake(self, method: Callable[..., Any], problem: str) -> Missed:
-        said = f"{method.__name__}(): {problem} ({defined_at(method)})"
-        self._guarded.blame_fault(said)
-        return Missed(said)
+    def _user_error(self, method: Callable[..., Any], problem: str) -> FaultFailed:
+        message = f"{method.__name__}(): {problem} ({defined_at(method)})"
+        self._guarded.report_fatal_user_error(message)
+        return FaultFailed(message)
 
 
-def _next(steps: Generator[object, None, object]) -> tuple[bool, object]:
+def _next(generator: Generator[object, None, object]) -> tuple[bool, object]:
     try:
-        return True, next(steps)
+        return True, next(generator)
     except StopIteration as end:
         return False, end.value
 
 
-async def _anext(steps: AsyncGenerator[object, None]) -> tuple[bool, object]:
+async def _anext(generator: AsyncGenerator[object, None]) -> tuple[bool, object]:
     try:
-        return True, await anext(steps)
+        return True, await anext(generator)
     except StopAsyncIteration:
         return False, None

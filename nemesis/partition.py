@@ -12,12 +12,12 @@ from itertools import combinations
 from typing import Final
 
 from hearsay.base.names import NodeId
-from hearsay.histories.quantities import by_number, list_names
+from hearsay.histories.quantities import list_names, natural_key
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape
 
-RING_MIN = 4
-_READABLE_MAX: Final = 20
+RING_NODES_MIN = 4
+_LISTED_LINKS_MAX: Final = 20
 
 
 def one_way(sources: Iterable[NodeId], targets: Collection[NodeId]) -> frozenset[Link]:
@@ -30,9 +30,9 @@ def between(left: Collection[NodeId], right: Collection[NodeId]) -> frozenset[Li
     return one_way(left, right) | one_way(right, left)
 
 
-def isolate(nodes: Collection[NodeId], alone: Collection[NodeId]) -> frozenset[Link]:
-    """Return all links from and to any node in ``alone``, including the links among them."""
-    return between(alone, nodes)
+def isolate(nodes: Collection[NodeId], isolated: Collection[NodeId]) -> frozenset[Link]:
+    """Return all links from and to any node in ``isolated``, including the links among them."""
+    return between(isolated, nodes)
 
 
 def halves(order: Sequence[NodeId]) -> tuple[tuple[NodeId, ...], tuple[NodeId, ...]]:
@@ -71,8 +71,8 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
             others.
     """
     count = len(order)
-    if 1 < count < RING_MIN:
-        raise ImpossibleShape(f"partition:ring needs at least {RING_MIN} nodes, not {count}")
+    if 1 < count < RING_NODES_MIN:
+        raise ImpossibleShape(f"partition:ring needs at least {RING_NODES_MIN} nodes, not {count}")
     reach = (count // 2 + 1) // 2
     return frozenset().union(
         *(
@@ -86,34 +86,36 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
 def describe_cuts(links: Iterable[Link]) -> str:
     """Return the links as sorted text: ``n0 <-x-> n1`` if cut both ways, else ``n2 -x-> n0``."""
     cut = frozenset(links)
-    said = []
-    for link in sorted(cut, key=lambda link: (by_number(link.source), by_number(link.target))):
+    parts = []
+    for link in sorted(cut, key=lambda link: (natural_key(link.source), natural_key(link.target))):
         if Link(link.target, link.source) not in cut:
-            said.append(f"{link.source} -x-> {link.target}")
-        elif by_number(link.source) < by_number(link.target):
-            said.append(f"{link.source} <-x-> {link.target}")
-    if len(said) > _READABLE_MAX:
-        return f"{', '.join(said[:3])} and {len(said) - 3:,} more"
-    return ", ".join(said) or "nothing to cut"
+            parts.append(f"{link.source} -x-> {link.target}")
+        elif natural_key(link.source) < natural_key(link.target):
+            parts.append(f"{link.source} <-x-> {link.target}")
+    if len(parts) > _LISTED_LINKS_MAX:
+        return f"{', '.join(parts[:3])} and {len(parts) - 3:,} more"
+    return ", ".join(parts) or "nothing to cut"
 
 
-def describe_silence(links: Collection[Link]) -> str:
+def describe_partition(links: Collection[Link]) -> str:
     """Return who does not hear whom: "n2 is cut off from n0, n1; n0 does not hear n1"."""
-    said = list[str]()
+    parts = list[str]()
     for is_mutual in (True, False):
         chosen = [link for link in links if (Link(link.target, link.source) in links) is is_mutual]
-        deaf: dict[tuple[str, ...], tuple[str, ...]] = {}
+        targets_by_sources: dict[tuple[str, ...], tuple[str, ...]] = {}
         for node in sorted({link.target for link in chosen}):
-            silent = tuple(sorted(link.source for link in chosen if link.target == node))
-            deaf[silent] = (*deaf.get(silent, ()), node)
-        for silent, nodes in sorted(deaf.items(), key=lambda item: (len(item[1]), item[1])):
+            sources = tuple(sorted(link.source for link in chosen if link.target == node))
+            targets_by_sources[sources] = (*targets_by_sources.get(sources, ()), node)
+        for sources, nodes in sorted(
+            targets_by_sources.items(), key=lambda item: (len(item[1]), item[1])
+        ):
             if (
                 is_mutual
-                and deaf.get(nodes) == silent
-                and (len(silent), silent) < (len(nodes), nodes)
+                and targets_by_sources.get(nodes) == sources
+                and (len(sources), sources) < (len(nodes), nodes)
             ):
                 continue  # The same cut was reported from its other side.
             does, is_ = ("does", "is") if len(nodes) == 1 else ("do", "are")
             how = f"{is_} cut off from" if is_mutual else f"{does} not hear"
-            said.append(f"{list_names(nodes)} {how} {list_names(silent)}")
-    return "; ".join(said)
+            parts.append(f"{list_names(nodes)} {how} {list_names(sources)}")
+    return "; ".join(parts)

@@ -15,14 +15,14 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import (
     ClockCondition,
     Corruption,
+    CrashMoment,
     DiskCondition,
     Link,
-    Moment,
     Tearing,
 )
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition
-from hearsay.system_under_test.nodes.holds import Holds
+from hearsay.system_under_test.nodes.holds import StartHolds
 
 
 class Capability(Enum):
@@ -44,7 +44,7 @@ class NodeControl(Protocol):
     """The processes of the nodes."""
 
     @property
-    def holds(self) -> Holds: ...
+    def holds(self) -> StartHolds: ...
 
     def is_up(self, node: NodeId) -> bool:
         """Return whether the node runs, is paused, or is being started."""
@@ -111,13 +111,15 @@ class DiskControl(Protocol):
         Part of the write in progress may survive. If ``torn`` is true, a part always survives.
         """
 
-    async def crash_at(self, node: NodeId, moment: Moment, count: int, files: str = "") -> None:
+    async def crash_at(
+        self, node: NodeId, moment: CrashMoment, count: int, files: str = ""
+    ) -> None:
         """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time).
 
         Of the ``CALLS``, only those count whose file matches the glob ``files``, if there is one.
         """
 
-    async def let_live(self, node: NodeId) -> Evidence:
+    async def cancel_crash(self, node: NodeId) -> Evidence:
         """Cancel the crash set up by ``crash_at``. Say whether it had happened, and where."""
 
     async def tear_log(self, node: NodeId) -> Evidence:
@@ -126,7 +128,7 @@ class DiskControl(Protocol):
     async def corrupt(self, node: NodeId, how: Corruption, files: str) -> Evidence:
         """Kill the node, and damage files that match the glob ``files``; "" is for its data."""
 
-    async def lose_disk(self, node: NodeId) -> Evidence:
+    async def wipe_disk(self, node: NodeId) -> Evidence:
         """Kill the node and delete all its data."""
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
@@ -164,24 +166,24 @@ class MemberControl(Protocol):
         """Hand leadership to ``target``."""
 
 
-class OwnFaults(Protocol):
+class CustomFaultControl(Protocol):
     """The faults that a system defines itself, and knows by name."""
 
     async def begin_fault(self, name: str, node: NodeId) -> Evidence:
-        """Inject the fault into ``node``; raise ``Missed`` if that fails."""
+        """Inject the fault into ``node``; raise ``FaultFailed`` if that fails."""
 
     async def end_fault(self, name: str, nodes: Sequence[NodeId]) -> Evidence:
-        """Undo the fault on those of ``nodes`` where it holds; raise ``Missed`` if that fails."""
+        """Undo the fault on those of ``nodes`` where it holds; raise ``FaultFailed`` if that fails."""
 
     async def end_faults(self) -> str:
         """Undo all that still hold, and describe what was done."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Parts:
+class Controls:
     """A running system, as faults see it.
 
-    ``roles`` has the names of the nodes of each role.  Unless it ``names_leaders``, any node will
+    ``roles`` has the names of the nodes of each role.  Unless it ``reports_leader``, any node will
     do for a fault that aims at the leader or at a follower.
     """
 
@@ -191,13 +193,18 @@ class Parts:
     disks: DiskControl
     clocks: ClockControl
     members: MemberControl
-    own: OwnFaults | None = None
+    custom: CustomFaultControl | None = None
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
-    names_leaders: bool = True
+    reports_leader: bool = True
 
     @classmethod
-    def of(cls, whole: Any) -> Parts:
+    def of(cls, system: Any) -> Controls:
         """Return the parts of a simulated system, which is all of them at once."""
         return cls(
-            names=whole.nodes, nodes=whole, links=whole, disks=whole, clocks=whole, members=whole
+            names=system.nodes,
+            nodes=system,
+            links=system,
+            disks=system,
+            clocks=system,
+            members=system,
         )

@@ -16,10 +16,10 @@ from hearsay.nemesis.catalogue import STOCK, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
-from hearsay.nemesis.follow_ups import followed_up
-from hearsay.nemesis.kinds import FaultSeries, Form, steps_of
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
-from hearsay.nemesis.trigger import Leads, Trigger
+from hearsay.nemesis.follow_ups import add_follow_up
+from hearsay.nemesis.kinds import FaultForm, FaultSeries, steps_of
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.trigger import BecomesLeader, Trigger
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,7 +82,7 @@ def plan(
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
         pace: The timing of the faults; the default gives six faults in 30 s.
-        is_paced: True if the system's progress decides instead; see ``Timed``.
+        is_paced: True if the system's progress decides instead; see ``TimedFault``.
         scale: The factor by which the times of a paced plan are multiplied.
         leader_first: True if each kind begins with the form aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
@@ -98,122 +98,132 @@ def plan(
         raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
     if at_once < 1:
         raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
-    if at_events and catalogue.unseen.keys() >= {*get_args(Trigger)}:
-        raise ImpossiblePlan(f"--at-events has no event to wait for: {catalogue.unseen[Leads]}")
+    if at_events and catalogue.unsupported_triggers.keys() >= {*get_args(Trigger)}:
+        raise ImpossiblePlan(
+            f"--at-events has no event to wait for: {catalogue.unsupported_triggers[BecomesLeader]}"
+        )
     pace = pace or Pace()
     # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
     forms = [catalogue.forms(kind, nodes) for kind in ordered]
-    steps: list[Timed] = []
+    steps: list[TimedFault] = []
     for _ in range(at_once if forms else 0):
-        decks = [_dealt(rng, known, leader_first=leader_first) for known in forms]
-        windows = _windows(rng, until_ns, pace)
-        dealt = _in_turn(rng, decks)
+        cycles = [
+            _shuffled_cycle(rng, kind_forms, leader_first=leader_first) for kind_forms in forms
+        ]
+        windows = _sample_windows(rng, until_ns, pace)
+        interleaved = _interleave(rng, cycles)
         if is_paced and windows[0][0] == pace.first_ns:  # Else the run is too short to wait in.
-            follow = partial(followed_up, rng, catalogue=catalogue) if at_events else None
-            steps += _paced(rng, dealt, until_ns - int(scale * pace.tail_ns), follow, scale)
+            follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
+            steps += _plan_paced(
+                rng, interleaved, until_ns - int(scale * pace.tail_ns), follow_up, scale
+            )
         elif at_events:
-            steps += _pairs(rng, windows, dealt, catalogue, until_ns - pace.tail_ns)
+            steps += _fill_with_follow_ups(
+                rng, windows, interleaved, catalogue, until_ns - pace.tail_ns
+            )
         else:
-            steps += _layer(windows, dealt, until_ns, pace)
+            steps += _fill_windows(windows, interleaved, until_ns, pace)
     steps.sort(key=lambda step: step.at_ns)
     ended_ns = max((step.end_ns for step in steps), default=0)
     healed_ns = Nanos(max(ended_ns, until_ns - pace.tail_ns))
     return Schedule(steps=(*steps, heal_at(healed_ns)))
 
 
-def _layer(
-    windows: Sequence[tuple[int, int]], forms: Iterator[Form], until_ns: int, pace: Pace
-) -> list[Timed]:
+def _fill_windows(
+    windows: Sequence[tuple[int, int]], forms: Iterator[FaultForm], until_ns: int, pace: Pace
+) -> list[TimedFault]:
     """Schedule one item of ``forms`` in each time window, and return the timed faults.
 
     A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
     several. If a series outlasts its window, the next item begins later. Faults that would last
     into the final ``pace.tail_ns`` of the run are left out.
     """
-    steps: list[Timed] = []
+    steps: list[TimedFault] = []
     free_ns = 0
     for window_ns, duration_ns in windows:
         at_ns = max(window_ns, free_ns)
-        coming = steps_of(next(forms), at_ns, duration_ns)
+        next_steps = steps_of(next(forms), at_ns, duration_ns)
         last_ns = max(until_ns - pace.tail_ns, window_ns + duration_ns)
-        fitting = [step for step in coming if step.at_ns + step.duration_ns <= last_ns]
+        fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= last_ns]
         if not fitting and at_ns == window_ns:
-            fitting = [replace(coming[0], duration_ns=Nanos(duration_ns))]
+            fitting = [replace(next_steps[0], duration_ns=Nanos(duration_ns))]
         steps += fitting
-        free_ns = coming[-1].at_ns + coming[-1].duration_ns + pace.recovery_ns
+        free_ns = next_steps[-1].at_ns + next_steps[-1].duration_ns + pace.recovery_ns
     return steps
 
 
-def _pairs(
+def _fill_with_follow_ups(
     rng: random.Random,
     windows: Sequence[tuple[int, int]],
-    forms: Iterator[Form],
+    forms: Iterator[FaultForm],
     catalogue: Catalogue,
     last_ns: int,
-) -> list[Timed]:
+) -> list[TimedFault]:
     """Schedule an item of ``forms`` and its follow-up in every two windows.
 
     A series keeps all its steps, and delays what comes after it.  If it would last beyond
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
     """
-    steps: list[Timed] = []
+    steps: list[TimedFault] = []
     last_ns = max(last_ns, sum(windows[-1]))
-    late_ns = 0
+    delay_ns = 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
         end_ns = sum(windows[min(number + 1, len(windows) - 1)])
         if end_ns == at_ns + duration_ns:  # The last window is shared.
-            duration_ns = _whole(duration_ns // 4)
-        first = steps_of(next(forms), at_ns + late_ns, duration_ns)
+            duration_ns = _floor_to_ms(duration_ns // 4)
+        first = steps_of(next(forms), at_ns + delay_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
-        for part in followed_up(rng, first, next(forms), window_ns, catalogue):
+        for part in add_follow_up(rng, first, next(forms), window_ns, catalogue):
             fitting = [step for step in part if step.end_ns <= last_ns]
             if len(fitting) < len(part):
                 return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
             steps += part
-        late_ns = max(0, max(step.end_ns for step in steps) - end_ns)
+        delay_ns = max(0, max(step.end_ns for step in steps) - end_ns)
     return steps
 
 
-def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
+def _sample_windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
     """Draw the (start, duration) of each fault, in nanoseconds.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit. Times are rounded down to whole milliseconds.
     """
     available_ns = until_ns - pace.first_ns - pace.tail_ns
-    least_ns = pace.duration_min_ns + pace.recovery_ns
-    if available_ns < least_ns:
+    min_ns = pace.duration_min_ns + pace.recovery_ns
+    if available_ns < min_ns:
         return [(until_ns // 4, until_ns // 2)]
     count = max(1, available_ns // pace.interval_ns)
     shares = [(rng.expovariate(1.0), rng.expovariate(2.0)) for _ in range(count)]
-    unit_ns = (available_ns - count * least_ns) / sum(map(sum, shares))
-    stretch_max_ns = pace.duration_max_ns - pace.duration_min_ns
+    unit_ns = (available_ns - count * min_ns) / sum(map(sum, shares))
+    extra_max_ns = pace.duration_max_ns - pace.duration_min_ns
     windows = []
     at_ns = pace.first_ns
-    for stretch, rest in shares:
-        duration_ns = pace.duration_min_ns + min(stretch_max_ns, int(stretch * unit_ns))
-        windows.append((_whole(at_ns), _whole(duration_ns)))
-        at_ns += duration_ns + pace.recovery_ns + int(rest * unit_ns)
+    for duration_share, recovery_share in shares:
+        duration_ns = pace.duration_min_ns + min(extra_max_ns, int(duration_share * unit_ns))
+        windows.append((_floor_to_ms(at_ns), _floor_to_ms(duration_ns)))
+        at_ns += duration_ns + pace.recovery_ns + int(recovery_share * unit_ns)
     return windows
 
 
-def _whole(time_ns: int) -> int:
+def _floor_to_ms(time_ns: int) -> int:
     return time_ns // MS * MS
 
 
-def _in_turn(rng: random.Random, decks: Sequence[Iterator[Form]]) -> Iterator[Form]:
+def _interleave(rng: random.Random, cycles: Sequence[Iterator[FaultForm]]) -> Iterator[FaultForm]:
     """Yield faults forever, in rounds: one of each fault kind, in random order.
 
-    ``decks`` has one endless iterator for each kind.
+    ``cycles`` has one endless iterator for each kind.
     """
     while True:
-        for deck in rng.sample(decks, len(decks)):
-            yield next(deck)
+        for cycle in rng.sample(cycles, len(cycles)):
+            yield next(cycle)
 
 
-def _dealt(rng: random.Random, forms: Sequence[Form], *, leader_first: bool) -> Iterator[Form]:
+def _shuffled_cycle(
+    rng: random.Random, forms: Sequence[FaultForm], *, leader_first: bool
+) -> Iterator[FaultForm]:
     """Yield the forms of one fault kind forever, shuffled anew for each round.
 
     ``forms[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
@@ -239,36 +249,43 @@ _OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;
 _EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the event.
 
 
-def _paced(
+def _plan_paced(
     rng: random.Random,
-    forms: Iterator[Form],
+    forms: Iterator[FaultForm],
     last_ns: int,
-    follow: Callable[[Sequence[Timed], Form, int], tuple[Sequence[Timed], Sequence[Timed]]] | None,
+    follow_up: Callable[
+        [Sequence[TimedFault], FaultForm, int], tuple[Sequence[TimedFault], Sequence[TimedFault]]
+    ]
+    | None,
     scale: float,
-) -> list[Timed]:
-    """Schedule ``forms`` one after another until ``last_ns``; ``follow`` adds their follow-ups."""
+) -> list[TimedFault]:
+    """Schedule ``forms`` one after another until ``last_ns``; ``follow_up`` adds their follow-ups."""
 
-    def drawn(limits_ms: tuple[int, int]) -> int:
+    def sample_ns(limits_ms: tuple[int, int]) -> int:
         return round(scale * rng.randint(*limits_ms)) * MS
 
-    steps: list[Timed] = []
-    at_ns = drawn(_FIRST_MS)
+    steps: list[TimedFault] = []
+    at_ns = sample_ns(_FIRST_MS)
     waits = True
     while at_ns < last_ns:
         form = next(forms)
         silences = isinstance(form, Partition) or getattr(form, "silences", False)
         is_brief = bool(steps) and silences and rng.random() < _BRIEF_SHARE
-        usual = _SILENCING_MS if silences else _OTHER_MS
-        limits = _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(form, ClockFault) else usual
-        first, *rest = steps_of(form, at_ns, min(drawn(limits), last_ns - at_ns))
+        default_ms = _SILENCING_MS if silences else _OTHER_MS
+        limits = (
+            _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(form, ClockFault) else default_ms
+        )
+        first, *rest = steps_of(form, at_ns, min(sample_ns(limits), last_ns - at_ns))
         holds = not is_brief and not isinstance(form, FaultSeries)
-        coming = [
+        next_steps = [
             replace(first, waits=waits, holds=holds),
             *(replace(step, holds=holds) for step in rest),
         ]
-        if follow is not None:
-            coming = [*chain(*follow(coming, next(forms), drawn(_EVENT_MS)))]
-        steps += (step for step in coming if step.end_ns <= last_ns)
-        at_ns = max(step.end_ns for step in coming) + drawn(_BRIEF_MS if is_brief else _GAP_MS)
+        if follow_up is not None:
+            next_steps = [*chain(*follow_up(next_steps, next(forms), sample_ns(_EVENT_MS)))]
+        steps += (step for step in next_steps if step.end_ns <= last_ns)
+        at_ns = max(step.end_ns for step in next_steps) + sample_ns(
+            _BRIEF_MS if is_brief else _GAP_MS
+        )
         waits = not is_brief
     return steps

@@ -10,10 +10,10 @@ from msgspec import Struct
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.histories.validation import Field, misfit_of
+from hearsay.histories.validation import FieldPath, parse_validation_error
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
-from hearsay.nemesis.target import Named, There
+from hearsay.nemesis.target import Named, TriggerNode
 from hearsay.nemesis.trigger import Trigger
 
 SCHEMA_VERSION: Final = 1
@@ -21,7 +21,7 @@ STEPS_MAX: Final = 100_000
 TIME_MAX_NS: Final = 7 * 24 * 3600 * 1_000_000_000
 
 
-class Timed(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A fault that begins ``at_ns`` after the run's start and is undone after ``duration_ns``.
 
     With a trigger (``when``), the fault waits for its event from ``at_ns`` on, and begins then.
@@ -43,7 +43,7 @@ class Timed(Struct, frozen=True, kw_only=True, omit_defaults=True):
         waiting_ns = 0 if self.when is None else (self.when.within_ns or 0) + self.when.after_ns
         return self.at_ns + waiting_ns + self.duration_ns
 
-    def repeats(self, before: Timed) -> bool:
+    def repeats(self, before: TimedFault) -> bool:
         """Return whether this step waits for the next event after that of the step ``before``."""
         return self.when is not None and self == before
 
@@ -65,15 +65,17 @@ class Schedule(Struct, frozen=True, kw_only=True):
     """
 
     schema_version: int = SCHEMA_VERSION
-    steps: tuple[Timed, ...]
+    steps: tuple[TimedFault, ...]
 
     def __post_init__(self) -> None:
         if not self.steps:
             raise MalformedSchedule("steps: the list is empty; its last step must be heal-all")
         if len(self.steps) > STEPS_MAX + 1:
             found = len(self.steps)
-            most = STEPS_MAX + 1
-            raise MalformedSchedule(f"steps: there are {found:,}, but at most {most:,} are allowed")
+            limit = STEPS_MAX + 1
+            raise MalformedSchedule(
+                f"steps: there are {found:,}, but at most {limit:,} are allowed"
+            )
         began_ns = ended_ns = 0
         for number, step in enumerate(self.steps):
             if step.at_ns < began_ns:
@@ -94,7 +96,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
             began_ns = step.at_ns
             ended_ns = max(ended_ns, step.end_ns)
 
-    def _check_healing(self, number: int, step: Timed, ended_ns: int) -> None:
+    def _check_healing(self, number: int, step: TimedFault, ended_ns: int) -> None:
         last = number == len(self.steps) - 1
         if last != isinstance(step.fault, HealAll):
             rule = (
@@ -121,12 +123,12 @@ class Schedule(Struct, frozen=True, kw_only=True):
 
     def describe(self) -> str:
         """Return one line per step: when, for how long, what."""
-        return "\n".join(_line(step) for step in self.steps)
+        return "\n".join(_format_step(step) for step in self.steps)
 
 
-def heal_at(at_ns: int) -> Timed:
+def heal_at(at_ns: int) -> TimedFault:
     """Return the ``HealAll`` step that ends a schedule at ``at_ns``."""
-    return Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(0), fault=HealAll())
+    return TimedFault(at_ns=Nanos(at_ns), duration_ns=Nanos(0), fault=HealAll())
 
 
 def encode(schedule: Schedule) -> bytes:
@@ -152,8 +154,8 @@ def decode(text: bytes) -> Schedule:
         # The error of our own check says more than the one that msgspec wraps it in.
         if isinstance(error.__cause__, MalformedSchedule):
             raise error.__cause__ from None
-        field, problem = misfit_of(error)
-        raise MalformedSchedule(_located(field, problem)) from error
+        field, problem = parse_validation_error(error)
+        raise MalformedSchedule(_with_location(field, problem)) from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedSchedule(f"not JSON: {error}") from error
 
@@ -162,34 +164,34 @@ class _Version(Struct):
     schema_version: int
 
 
-def _located(field: Field, problem: str) -> str:
+def _with_location(field: FieldPath, problem: str) -> str:
     """Return the problem prefixed with its location, such as "step 2: duration_ns: is missing"."""
     step = ""
     if len(field) > 1 and field[0] == "steps":
         step = f"step {field[1]}: "
         field = field[2:]
-    place = f"{'.'.join(map(str, field))}: " if field else ""
-    return f"{step}{place}{problem}"
+    location = f"{'.'.join(map(str, field))}: " if field else ""
+    return f"{step}{location}{problem}"
 
 
-def _line(step: Timed) -> str:
-    lasting = f"for {step.duration_ns / 1e9:4.1f} s" if step.duration_ns else " " * 10
-    return f"{step.at_ns / 1e9:6.1f} s  {lasting}  {step.describe()}"
+def _format_step(step: TimedFault) -> str:
+    duration = f"for {step.duration_ns / 1e9:4.1f} s" if step.duration_ns else " " * 10
+    return f"{step.at_ns / 1e9:6.1f} s  {duration}  {step.describe()}"
 
 
-def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:
+def check_against_cluster(schedule: Schedule, nodes: Sequence[NodeId]) -> None:
     """Refuse a schedule that names nodes that do not exist, or needs more nodes than there are.
 
     Raises:
         MalformedSchedule: The message names the first such step (from 0) and its field.
     """
     for number, step in enumerate(schedule.steps):
-        if (found := misfit_of_step(step, nodes)) is not None:
+        if (found := step_mismatch(step, nodes)) is not None:
             field, problem = found
             raise MalformedSchedule(f"step {number}: {field}: {problem}")
 
 
-def misfit_of_step(step: Timed, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
+def step_mismatch(step: TimedFault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
     """Return (field name, problem) if the fault or the trigger does not fit, else ``None``."""
     if step.when is not None:
         for node in step.when.nodes:
@@ -197,12 +199,12 @@ def misfit_of_step(step: Timed, nodes: Sequence[NodeId]) -> tuple[str, str] | No
                 return "when.nodes", not_one_of(node, nodes)
     if step.when is None:
         for name in step.fault.__struct_fields__:
-            if isinstance(getattr(step.fault, name), There):
+            if isinstance(getattr(step.fault, name), TriggerNode):
                 return name, "'there' is the node of an event, so the fault needs the field 'when'"
-    return misfit(step.fault, nodes)
+    return fault_mismatch(step.fault, nodes)
 
 
-def misfit(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
+def fault_mismatch(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
     """Return (field name, problem) if ``fault`` does not fit this cluster, else ``None``."""
     if isinstance(fault, HealAll):
         return None
@@ -210,9 +212,11 @@ def misfit(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
         needed = f"{fault.__struct_config__.tag} needs at least {fault.nodes_min} nodes"
         return "kind", f"{needed}; this run has {len(nodes)}"
     for name in fault.__struct_fields__:
-        aim = getattr(fault, name)
+        target = getattr(fault, name)
         unknown = (
-            [node for node in aim.nodes if node not in nodes] if isinstance(aim, Named) else []
+            [node for node in target.nodes if node not in nodes]
+            if isinstance(target, Named)
+            else []
         )
         if unknown:
             return name, not_one_of(unknown[0], nodes)

@@ -12,56 +12,56 @@ from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import defined_at
 from hearsay.base.names import SECOND
 from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.clocks.leased_time import vdso_obstacle
+from hearsay.nemesis.clocks.leased_time import vdso_unsupported_reason
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import (
     CUT,
-    FlappingPrimary,
-    Imposed,
+    FlappingPartition,
+    LinkConditionFault,
     Partition,
     ResetConnections,
 )
 from hearsay.nemesis.faults.process import CrashAt
-from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultKind, FaultSeries, Form, always
+from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultForm, FaultKind, FaultSeries, fixed_forms
 from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
-from hearsay.nemesis.links.switch.hosts import why_no_hosts
+from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.target import parse_target
-from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Restarts, Trigger
+from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
 from hearsay.system_under_test.custom_faults import FaultMethod, fault_methods
 from hearsay.system_under_test.definition import MEMBERS
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.system import System, knows_leader, overrides
 
-_ON_REQUEST: Final = frozenset(
+_OPT_IN: Final = frozenset(
     {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
 )
 """Hearsay's means for these damage files blindly, or change how a program runs."""
 
-_TAKEN: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
+_RESERVED_NAMES: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
 
 
 @dataclass(frozen=True, slots=True)
-class Means:
+class Mechanism:
     """A way to inject faults.
 
     Attributes:
         name: What the list of faults prints after "by", such as "a packet switch".
-        obstacle: Finds out, by trying, why it does not work on this machine, and returns that with
+        unsupported_reason: Finds out, by trying, why it does not work on this machine, and returns that with
             the remedy; or ``None``.  It is called only if a fault that is asked for needs it.
     """
 
     name: str
-    obstacle: Callable[[], str | None] = lambda: None
+    unsupported_reason: Callable[[], str | None] = lambda: None
 
 
-SUPERVISOR: Final = Means("a supervisor of system calls", probe.obstacle)
-_METHODS: Final = Means("the system's methods")
+SUPERVISOR: Final = Mechanism("a supervisor of system calls", probe.unsupported_reason)
+_METHODS: Final = Mechanism("the system's methods")
 
 _REPEAT_NS: Final = 2 * SECOND
 """The time between two faults that happen at once, while it is their kind's turn."""
@@ -73,122 +73,124 @@ def catalogue_of(system: System) -> Catalogue:
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
-    lacking = _lacking(system)
-    table = _means(system)
+    missing = _missing_requirements(system)
+    table = _mechanisms(system)
 
-    def means(fault: Fault) -> Means:
-        return next((table[need] for need in table if need in _needs(fault)), _METHODS)
+    def mechanism(fault: Fault) -> Mechanism:
+        return next((table[need] for need in table if need in _requirements(fault)), _METHODS)
 
     @cache
-    def tried(chosen: Means) -> str | None:
-        return chosen.obstacle()
+    def probe(chosen: Mechanism) -> str | None:
+        return chosen.unsupported_reason()
 
-    def obstacle(fault: Fault) -> str | None:
-        why = next((lacking[need] for need in _needs(fault) if need in lacking), None)
-        if why is None and isinstance(fault, CrashAt):
-            why = fault.why_unknown(at_calls=True)
-        return f"{type(system).__name__} {why}" if why else tried(means(fault))
+    def unsupported_reason(fault: Fault) -> str | None:
+        reason = next((missing[need] for need in _requirements(fault) if need in missing), None)
+        if reason is None and isinstance(fault, CrashAt):
+            reason = fault.unsupported_reason(at_syscalls=True)
+        return f"{type(system).__name__} {reason}" if reason else probe(mechanism(fault))
 
-    def is_routine(fault: Fault) -> bool:
-        if isinstance(fault, Partition | FlappingPrimary) and not overrides(system, "command"):
+    def is_default(fault: Fault) -> bool:
+        if isinstance(fault, Partition | FlappingPartition) and not overrides(system, "command"):
             # Nodes that run elsewhere seldom talk to each other through the proxies.
             return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
-        return _ON_REQUEST.isdisjoint(_needs(fault))
+        return _OPT_IN.isdisjoint(_requirements(fault))
 
     def tolerates(fault: Fault) -> bool:
         return getattr(fault, "how", "wipe") in system.files.tolerated
 
     methods = fault_methods(system)
-    own = {name: _kind(name, each) for name, each in methods.items()}
+    custom = {name: _custom_kind(name, each) for name, each in methods.items()}
     # A class attribute can declare a kind that is made of stock faults.
     for name, member in inspect.getmembers(type(system), lambda it: isinstance(it, FaultKind)):
-        own[name.replace("_", "-")] = member
+        custom[name.replace("_", "-")] = member
     catalogue = Catalogue(
-        kinds={**FAULT_KINDS, **own},
+        kinds={**FAULT_KINDS, **custom},
         roles=tuple(system.roles),
-        obstacle=obstacle,
-        is_routine=is_routine,
-        unseen=_unseen(system),
+        unsupported_reason=unsupported_reason,
+        is_default=is_default,
+        unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
-        means=lambda fault: means(fault).name,
+        mechanism=lambda fault: mechanism(fault).name,
         tolerates=tolerates,
-        allows_void_partitions=isinstance(system.messages, MaelstromNetwork),
+        allows_noop_partitions=isinstance(system.messages, MaelstromNetwork),
     )
     for name, each in methods.items():
         where = f"--system: @fault {name} ({defined_at(each.method)})"
-        if name in _TAKEN or name.replace("-", "_") in MEMBERS:
+        if name in _RESERVED_NAMES or name.replace("-", "_") in MEMBERS:
             raise BadInput(f"{where}: a stock fault or a member of System has this name; rename it")
-        if (refusal := catalogue.refusal(Custom(parse_target(each.target), name))) is not None:
-            raise BadInput(f"{where}: {': '.join(refusal)}")
+        if (error := catalogue.fault_error(Custom(parse_target(each.target), name))) is not None:
+            raise BadInput(f"{where}: {': '.join(error)}")
     return catalogue
 
 
-def _means(system: System) -> Mapping[object, Means]:
+def _mechanisms(system: System) -> Mapping[object, Mechanism]:
     """Return the means for each need of a fault; the first entry that a fault needs counts."""
-    signals, switch = Means("signals"), Means("a packet switch", why_no_hosts)
-    carrier = Means("a router" if isinstance(system.messages, MaelstromNetwork) else "proxies")
+    signals, switch = Mechanism("signals"), Mechanism("a packet switch", hosts_unsupported_reason)
+    transport = Mechanism(
+        "a router" if isinstance(system.messages, MaelstromNetwork) else "proxies"
+    )
     return {
         **({Cut: _METHODS} if overrides(system, "cut") else {}),
         Capability.MEMBERSHIP: _METHODS,
-        Capability.CLOCK: Means("a patch in the vDSO", vdso_obstacle),
+        Capability.CLOCK: Mechanism("a patch in the vDSO", vdso_unsupported_reason),
         **dict.fromkeys((Capability.POWER, Capability.DISK, Capability.CRASH), SUPERVISOR),
-        Capability.DAMAGE: Means("changing files"),
-        LinkFault: switch if system.network == "hosts" else carrier,
+        Capability.DAMAGE: Mechanism("changing files"),
+        LinkFault: switch if system.network == "hosts" else transport,
         Capability.TERMINATE: signals,
         Capability.PAUSE: _METHODS if overrides(system, "pause") else signals,
         Capability.KILL: _METHODS if overrides(system, "kill") else signals,
     }
 
 
-def _lacking(system: System) -> Mapping[object, str]:
+def _missing_requirements(system: System) -> Mapping[object, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
-    lacking: dict[object, str] = {}
+    missing: dict[object, str] = {}
     methods: dict[Capability, tuple[str, ...]] = {
         Capability.MEMBERSHIP: ("add_node", "remove_node"),
         Capability.TRANSFER: ("transfer_leadership",),
     }
     if not overrides(system, "command"):
-        lacking |= dict.fromkeys((Capability.TERMINATE, *_ON_REQUEST), "runs outside Hearsay")
+        missing |= dict.fromkeys((Capability.TERMINATE, *_OPT_IN), "runs outside Hearsay")
         methods |= {Capability.KILL: ("kill", "start"), Capability.PAUSE: ("pause", "resume")}
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
-            lacking[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
+            missing[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
     if isinstance(system.messages, MaelstromNetwork):
-        lacking |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
+        missing |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
     elif system.network == "hosts":
-        lacking[RpcFault] = "runs on hosts, where Hearsay sees no calls; use --network proxies"
+        missing[RpcFault] = "runs on hosts, where Hearsay sees no calls; use --network proxies"
     elif system.messages in (None, "lines"):
-        lacking[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
+        missing[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
     if system.network != "hosts" and system.messages is None:
-        lacking[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
-    return lacking
+        missing[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
+    return missing
 
 
-def _unseen(system: System) -> Mapping[type[Trigger], str]:
+def _unsupported_triggers(system: System) -> Mapping[type[Trigger], str]:
     """Return why Hearsay cannot see each kind of event that it cannot see in ``system``."""
     name = type(system).__name__
-    unseen: dict[type[Trigger], str] = {}
+    unsupported: dict[type[Trigger], str] = {}
     if not knows_leader(system):
-        unseen[Leads] = f"{name} needs leader() or status() for that"
+        unsupported[BecomesLeader] = f"{name} needs leader() or status() for that"
     if not overrides(system, "command"):
-        why = f"{name} runs outside Hearsay, which sees neither its logs nor its files"
-        unseen |= {LogsLine: why, ChangesFile: why}
+        reason = f"{name} runs outside Hearsay, which sees neither its logs nor its files"
+        unsupported |= {LogsLine: reason, ChangesFile: reason}
         if not overrides(system, "start"):
-            unseen[Restarts] = f"{name} needs kill() and start() for that"
-    return unseen
+            unsupported[Restarts] = f"{name} needs kill() and start() for that"
+    return unsupported
 
 
-def _needs(fault: Fault) -> tuple[object, ...]:
+def _requirements(fault: Fault) -> tuple[object, ...]:
     """Return the capabilities that ``fault`` needs, its classes, and that of its condition."""
     if isinstance(fault, HealAll):
         return ()
-    condition = [type(fault.condition)] if isinstance(fault, Imposed) else []
+    condition = [type(fault.condition)] if isinstance(fault, LinkConditionFault) else []
     return (*fault.needs, *type(fault).__mro__, *condition)
 
 
-def _kind(name: str, method: FaultMethod) -> FaultKind:
+def _custom_kind(name: str, method: FaultMethod) -> FaultKind:
     fault = Custom(parse_target(method.target), name)
-    form: Form = fault
-    if not method.holds:
-        form = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, held_ns=0)
-    return FaultKind(method.summary or "a fault of the system's own", always(form))
+    form: FaultForm = fault
+    if not method.has_undo:
+        form = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, active_ns=0)
+    return FaultKind(method.summary or "a fault of the system's own", fixed_forms(form))

@@ -9,10 +9,10 @@ from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.nemesis.errors import NobodyToHit, UnknownNode
+from hearsay.nemesis.errors import NoTarget, UnknownNode
 
 
 class Named(Struct, frozen=True, tag_field="role", tag="named"):
@@ -22,7 +22,7 @@ class Named(Struct, frozen=True, tag_field="role", tag="named"):
 
     def __post_init__(self) -> None:
         if not self.nodes or len(frozenset(self.nodes)) < len(self.nodes):
-            raise WrongField("nodes", f"{self.nodes!r} must name at least one node, each once")
+            raise BadField("nodes", f"{self.nodes!r} must name at least one node, each once")
 
 
 class Leader(Struct, frozen=True, tag_field="role", tag="leader"):
@@ -45,7 +45,7 @@ class All(Struct, frozen=True, tag_field="role", tag="all"):
     """A target: every node."""
 
 
-class There(Struct, frozen=True, tag_field="role", tag="there"):
+class TriggerNode(Struct, frozen=True, tag_field="role", tag="there"):
     """A target: the node at which the event has happened that the fault waited for."""
 
 
@@ -69,9 +69,11 @@ class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
 """Roles that depend on which node pulls from which."""
-Target: TypeAlias = Named | Leader | Follower | AnyNode | Minority | All | There | ChainRole | Role
+Target: TypeAlias = (
+    Named | Leader | Follower | AnyNode | Minority | All | TriggerNode | ChainRole | Role
+)
 
-WORDS: Final[Mapping[str, Target]] = {
+TARGETS_BY_NAME: Final[Mapping[str, Target]] = {
     str(target.__struct_config__.tag): target
     for target in (
         Leader(),
@@ -79,7 +81,7 @@ WORDS: Final[Mapping[str, Target]] = {
         AnyNode(),
         Minority(),
         All(),
-        There(),
+        TriggerNode(),
         Puller(),
         Relay(),
         ChainEnd(),
@@ -92,7 +94,7 @@ _NO_LEADER: Final = "random node, because no leader is known"
 
 
 @dataclass(frozen=True, slots=True)
-class Resolved:
+class ResolvedTarget:
     """The nodes that a target stands for, at least one, in the cluster's order.
 
     ``note`` says why these nodes were chosen; it is "" if that is obvious.
@@ -103,11 +105,11 @@ class Resolved:
 
 
 def parse_target(text: str) -> Target:
-    """Return the target that one of ``WORDS`` names; any other text names a role.
+    """Return the target that one of ``TARGETS_BY_NAME`` names; any other text names a role.
 
     "role:leader" names a role even if it is called like one of the words.
     """
-    return WORDS[text] if text in WORDS else Role(text.removeprefix("role:"))
+    return TARGETS_BY_NAME[text] if text in TARGETS_BY_NAME else Role(text.removeprefix("role:"))
 
 
 def resolve(
@@ -117,8 +119,8 @@ def resolve(
     rng: random.Random,
     sources: Mapping[NodeId, NodeId] = NO_SOURCES,
     *,
-    there: NodeId | None = None,
-) -> Resolved:
+    trigger_node: NodeId | None = None,
+) -> ResolvedTarget:
     """Return the nodes that ``target`` stands for now.
 
     The result is deterministic given ``rng``. If the target is a role that no node has, such as
@@ -130,11 +132,11 @@ def resolve(
         leader: The node that leads, if that is known.
         rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
-        there: The node whose event has fired the fault.
+        trigger_node: The node whose event has fired the fault.
 
     Raises:
         UnknownNode: A named node is not among ``nodes``.
-        NobodyToHit: The node of the event is not.
+        NoTarget: The node of the event is not.
     """
     assert nodes, "a cluster has at least one node"
     match target:
@@ -145,33 +147,33 @@ def resolve(
             return _in_order(named, nodes)
         case Leader():
             if leader is None:
-                return Resolved((rng.choice(nodes),), _NO_LEADER)
+                return ResolvedTarget((rng.choice(nodes),), _NO_LEADER)
             if leader not in nodes:
                 note = "random node, because the leader is already out of action"
-                return Resolved((rng.choice(nodes),), note)
-            return Resolved((leader,), "leader")
+                return ResolvedTarget((rng.choice(nodes),), note)
+            return ResolvedTarget((leader,), "leader")
         case Follower():
-            return _follower(nodes, leader, rng)
+            return _choose_follower(nodes, leader, rng)
         case Puller() | Relay() | ChainEnd():
-            found, note = _in_chain(target, nodes, leader, sources)
+            found, note = _nodes_with_chain_role(target, nodes, leader, sources)
             if not found:
-                follower = _follower(nodes, leader, rng)
+                follower = _choose_follower(nodes, leader, rng)
                 is_follower = leader is not None and leader not in follower.nodes
-                instead = "a follower" if is_follower else follower.note
-                return Resolved(follower.nodes, f"no {note}: {instead}")
-            return Resolved((rng.choice(found),), note)
+                fallback = "a follower" if is_follower else follower.note
+                return ResolvedTarget(follower.nodes, f"no {note}: {fallback}")
+            return ResolvedTarget((rng.choice(found),), note)
         case AnyNode():
-            return Resolved((rng.choice(nodes),))
+            return ResolvedTarget((rng.choice(nodes),))
         case Role(name=name):
-            return Resolved((rng.choice(nodes),), name)
+            return ResolvedTarget((rng.choice(nodes),), name)
         case Minority():
             return _in_order(rng.sample(nodes, max(1, minority_size(len(nodes)))), nodes)
         case All():
-            return Resolved(tuple(nodes))
-        case There():
-            if there is None or there not in nodes:
-                raise NobodyToHit(f"{there} is already out of action")
-            return Resolved((there,))
+            return ResolvedTarget(tuple(nodes))
+        case TriggerNode():
+            if trigger_node is None or trigger_node not in nodes:
+                raise NoTarget(f"{trigger_node} is already out of action")
+            return ResolvedTarget((trigger_node,))
         case _:
             assert_never(target)
 
@@ -198,7 +200,7 @@ def describe_target(target: Target) -> str:
             return "a random minority"
         case All():
             return "all nodes"
-        case There():
+        case TriggerNode():
             return "that node"
         case Puller():
             return "a node that pulls from the leader"
@@ -210,15 +212,17 @@ def describe_target(target: Target) -> str:
             assert_never(target)
 
 
-def _follower(nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random) -> Resolved:
+def _choose_follower(
+    nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random
+) -> ResolvedTarget:
     followers = [node for node in nodes if node != leader]
     if not followers:
-        return Resolved(tuple(nodes), "chose the leader, because there is no follower")
+        return ResolvedTarget(tuple(nodes), "chose the leader, because there is no follower")
     note = _NO_LEADER if leader is None else "follower"
-    return Resolved((rng.choice(followers),), note)
+    return ResolvedTarget((rng.choice(followers),), note)
 
 
-def _in_chain(
+def _nodes_with_chain_role(
     role: ChainRole,
     nodes: Sequence[NodeId],
     leader: NodeId | None,
@@ -242,13 +246,13 @@ def _in_chain(
 
 def _chain_length(node: NodeId, leader: NodeId | None, sources: Mapping[NodeId, NodeId]) -> int:
     """Return the number of hops from ``node`` to the leader; 0 if ``sources`` has no such path."""
-    at: NodeId | None = node
+    current: NodeId | None = node
     for length in range(1, len(sources) + 1):
-        at = sources.get(at) if at is not None else None
-        if at is not None and at == leader:
+        current = sources.get(current) if current is not None else None
+        if current is not None and current == leader:
             return length
     return 0
 
 
-def _in_order(chosen: Sequence[NodeId], nodes: Sequence[NodeId]) -> Resolved:
-    return Resolved(tuple(node for node in nodes if node in chosen))
+def _in_order(chosen: Sequence[NodeId], nodes: Sequence[NodeId]) -> ResolvedTarget:
+    return ResolvedTarget(tuple(node for node in nodes if node in chosen))

@@ -8,16 +8,16 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.base.errors import WrongField
-from hearsay.base.globs import anywhere, matches, require_glob
+from hearsay.base.errors import BadField
+from hearsay.base.globs import matches, recursive_glob, require_glob
 from hearsay.base.names import Nanos, NodeId
 
-LINE_MAX: Final = 200
+LINE_MAX_CHARS: Final = 200
 """The journal quotes at most this many characters of the log line that fired a fault."""
 
 
 @dataclass(frozen=True, slots=True)
-class Occurrence:
+class TriggerEvent:
     """An event that has happened at ``node``.
 
     ``kind`` is the class of the triggers that it may fire.  ``subject`` is the line that was
@@ -31,10 +31,12 @@ class Occurrence:
     def describe(self) -> str:
         """Return the event in words, such as "n0 changed data/epoch"."""
         if self.kind is LogsLine:
-            return f"{self.node} logged {self.subject.strip()[:LINE_MAX]!r}"
+            return f"{self.node} logged {self.subject.strip()[:LINE_MAX_CHARS]!r}"
         if self.kind is ChangesFile:
             return f"{self.node} changed {self.subject}"
-        return f"{self.node} {'became the leader' if self.kind is Leads else 'was restarted'}"
+        return (
+            f"{self.node} {'became the leader' if self.kind is BecomesLeader else 'was restarted'}"
+        )
 
 
 class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unknown_fields=True):
@@ -54,28 +56,32 @@ class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unkn
 
     def __post_init__(self) -> None:
         if self.count < 1:
-            raise WrongField("count", f"{self.count} is too small; it must be at least 1")
+            raise BadField("count", f"{self.count} is too small; it must be at least 1")
         if self.after_ns < 0:
-            raise WrongField("after_ns", "the time is negative")
+            raise BadField("after_ns", "the time is negative")
         if self.within_ns is not None and self.within_ns <= 0:
-            raise WrongField("within_ns", "the time must be positive")
+            raise BadField("within_ns", "the time must be positive")
 
-    def matches(self, event: Occurrence, quiet_ns: int) -> bool:
+    def matches(self, event: TriggerEvent, quiet_ns: int) -> bool:
         """Return whether ``event`` counts; the same last happened ``quiet_ns`` before it."""
-        is_here = not self.nodes or event.node in self.nodes
-        return event.kind is type(self) and is_here and self._is_about(event.subject, quiet_ns)
+        node_matches = not self.nodes or event.node in self.nodes
+        return (
+            event.kind is type(self)
+            and node_matches
+            and self._matches_subject(event.subject, quiet_ns)
+        )
 
     def describe(self) -> str:
         """Return the trigger in words, such as "200 ms after n0 is restarted"."""
         when = f"{self.after_ns / 1e6:g} ms after" if self.after_ns else "when"
         nth = f" (occurrence {self.count})" if self.count > 1 else ""
-        return f"{when} {' or '.join(self.nodes) or 'a node'} {self._happens()}{nth}"
+        return f"{when} {' or '.join(self.nodes) or 'a node'} {self._describe_event()}{nth}"
 
-    def _is_about(self, subject: str, quiet_ns: int) -> bool:
+    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
         del subject, quiet_ns
         return True
 
-    def _happens(self) -> str:
+    def _describe_event(self) -> str:
         raise NotImplementedError
 
 
@@ -90,13 +96,13 @@ class LogsLine(_Trigger, frozen=True, tag="log"):
             re.compile(self.pattern)
         except (re.error, OverflowError, RecursionError) as error:
             problem = f"{self.pattern!r} is not a regular expression: {error}"
-            raise WrongField("pattern", problem) from error
+            raise BadField("pattern", problem) from error
 
-    def _is_about(self, subject: str, quiet_ns: int) -> bool:
+    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
         del quiet_ns
         return re.search(self.pattern, subject) is not None
 
-    def _happens(self) -> str:
+    def _describe_event(self) -> str:
         return f"logs {self.pattern!r}"
 
 
@@ -114,42 +120,42 @@ class ChangesFile(_Trigger, frozen=True, tag="file"):
         super().__post_init__()
         require_glob("glob", self.glob)
         if self.quiet_ns < 0:
-            raise WrongField("quiet_ns", "the time is negative")
+            raise BadField("quiet_ns", "the time is negative")
 
-    def _is_about(self, subject: str, quiet_ns: int) -> bool:
-        return quiet_ns >= self.quiet_ns and matches(subject, anywhere(self.glob))
+    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
+        return quiet_ns >= self.quiet_ns and matches(subject, recursive_glob(self.glob))
 
-    def _happens(self) -> str:
+    def _describe_event(self) -> str:
         what = "a file" if self.glob == "*" else self.glob
         quiet = f" that was left alone for {self.quiet_ns / 1e9:g} s" if self.quiet_ns else ""
         return f"changes {what}{quiet}"
 
 
-class Leads(_Trigger, frozen=True, tag="leader"):
+class BecomesLeader(_Trigger, frozen=True, tag="leader"):
     """A trigger: a node is the leader, and another one was before (or it has restarted since)."""
 
-    def _happens(self) -> str:
+    def _describe_event(self) -> str:
         return "becomes the leader"
 
 
 class Restarts(_Trigger, frozen=True, tag="restart"):
     """A trigger: the process of a node is started again; it need not be ready yet."""
 
-    def _happens(self) -> str:
+    def _describe_event(self) -> str:
         return "is restarted"
 
 
-Trigger: TypeAlias = LogsLine | ChangesFile | Leads | Restarts
+Trigger: TypeAlias = LogsLine | ChangesFile | BecomesLeader | Restarts
 
 
-class Succession:
+class LeaderTracker:
     """Tells from repeated looks at who leads when the leader has changed."""
 
     def __init__(self) -> None:
         self._leader: NodeId | None = None
         self._has_restarted = False
 
-    def restarted(self, node: NodeId) -> None:
+    def record_restart(self, node: NodeId) -> None:
         """Note a restart; if ``node`` was the leader and leads again, it was elected anew."""
         self._has_restarted |= node == self._leader
 

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar, overload
 
 Method = TypeVar("Method", bound=Callable[..., object])
 
-_TARGET: Final = "__hearsay_target__"
+_TARGET_ATTRIBUTE: Final = "__hearsay_target__"
 
 
 @overload
@@ -66,7 +66,7 @@ def fault(
     def mark(marked: Method) -> Method:
         if not (inspect.isfunction(marked) and isinstance(target, str)):
             raise TypeError('write @fault or @fault(target="leader") right above a method')
-        setattr(marked, _TARGET, target)
+        setattr(marked, _TARGET_ATTRIBUTE, target)
         return marked
 
     return mark if method is None else mark(method)
@@ -80,7 +80,7 @@ class FaultMethod:
     target: str
 
     @property
-    def holds(self) -> bool:
+    def has_undo(self) -> bool:
         function = inspect.unwrap(self.method)
         return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
 
@@ -95,9 +95,11 @@ class FaultMethod:
 def fault_methods(system: object) -> dict[str, FaultMethod]:
     """Return the faults of ``system`` by their kind.  A method that overrides one is one too."""
     return {
-        name.replace("_", "-"): FaultMethod(getattr(system, name), getattr(member, _TARGET))
+        name.replace("_", "-"): FaultMethod(
+            getattr(system, name), getattr(member, _TARGET_ATTRIBUTE)
+        )
         for owner in reversed(type(system).__mro__)
         for name, member in vars(owner).items()
-        if inspect.isfunction(member) and hasattr(member, _TARGET)
+        if inspect.isfunction(member) and hasattr(member, _TARGET_ATTRIBUTE)
         if callable(getattr(system, name))
     }

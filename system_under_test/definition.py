@@ -44,11 +44,11 @@ _GROUPED: Final = {
 }
 """The hint for each setting that belongs in a group, if it is written on the system itself."""
 
-_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
+_METHOD_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""
 
 
-def require_complete(system: System) -> None:
+def validate_system(system: System) -> None:
     """Raise ``BadInput`` if the class of ``system`` lacks a method, or a member is wrong."""
     try:
         _check_names(system)
@@ -61,17 +61,17 @@ def require_complete(system: System) -> None:
 
 def _check_names(system: System) -> None:
     """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
-    written = frozenset(name for _, name in _own_names(system))
+    defined = frozenset(name for _, name in _user_members(system))
     for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
         if _is_surely_setting(name):
             raise ValueError(f"{type(system).__name__}.{name} would be ignored; {_GROUPED[name]}")
-    for owner, name in _own_names(system):
-        if (advice := _advice(system, owner, name, written)) is not None:
-            where = f"{owner.__name__}.{name} ({_place(owner, name)})"
+    for owner, name in _user_members(system):
+        if (advice := _advice(system, owner, name, defined)) is not None:
+            where = f"{owner.__name__}.{name} ({_source_location(owner, name)})"
             raise ValueError(f"{where} would be ignored; {advice}")
 
 
-def _advice(system: System, owner: type, name: str, written: frozenset[str]) -> str | None:
+def _advice(system: System, owner: type, name: str, defined: frozenset[str]) -> str | None:
     """Return what to do about ``name`` in ``owner``; ``None`` if it is all right."""
     if (base := MEMBERS.get(name)) is not None:
         if not isinstance(system, base):
@@ -80,12 +80,12 @@ def _advice(system: System, owner: type, name: str, written: frozenset[str]) -> 
         first = next(kind for kind in type(system).__mro__ if name in vars(kind))
         order = f"put {owner.__name__} before {base.__name__} among the base classes"
         return order if first is base else None
-    if (meant := _resembled(name, written)) is None:
+    if (intended := _closest_member(name, defined)) is None:
         return None
-    is_certain = meant in _GROUPED and _is_surely_setting(name)
+    is_certain = intended in _GROUPED and _is_surely_setting(name)
     if not is_certain and (name in options_of(system) or _is_used(system, name)):
         return None
-    return _GROUPED.get(meant, f"did you mean {meant}?")
+    return _GROUPED.get(intended, f"did you mean {intended}?")
 
 
 def _is_surely_setting(name: str) -> bool:
@@ -93,7 +93,7 @@ def _is_surely_setting(name: str) -> bool:
     return "_" in name or name == "refusals"
 
 
-def _own_names(system: System) -> Iterator[tuple[type, str]]:
+def _user_members(system: System) -> Iterator[tuple[type, str]]:
     faults = fault_methods(system)
     for owner in type(system).__mro__:
         if owner not in BASES:
@@ -103,9 +103,9 @@ def _own_names(system: System) -> Iterator[tuple[type, str]]:
 
 
 @cache  # A campaign checks its system for every run that it plans.
-def _resembled(name: str, written: frozenset[str]) -> str | None:
+def _closest_member(name: str, defined: frozenset[str]) -> str | None:
     """Return the grouped setting that ``name`` resembles, or the member unless it is written."""
-    known = [*_GROUPED, *(member for member in MEMBERS if member not in written)]
+    known = [*_GROUPED, *(member for member in MEMBERS if member not in defined)]
     close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
     return next(iter(close), None)
 
@@ -119,30 +119,32 @@ def _is_used(system: System, name: str) -> bool:
     return False
 
 
-def _place(owner: type, name: str) -> str:
+def _source_location(owner: type, name: str) -> str:
     """Return the file and line at which ``owner`` defines ``name``, as far as they are known."""
     try:
         lines, first = inspect.getsourcelines(owner)
     except (OSError, TypeError):
         return "in a class without a source file"
-    found = (at for at, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line))
+    found = (
+        index for index, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line)
+    )
     return f"{inspect.getsourcefile(owner)}:{first + next(found, 0)}"
 
 
 def _check_methods(system: System) -> None:
     name = type(system).__name__
-    runs_here = overrides(system, "command")
-    if runs_here == overrides(system, "address"):
+    is_local = overrides(system, "command")
+    if is_local == overrides(system, "address"):
         raise ValueError(
             f"{name} needs exactly one of these methods: command() if Hearsay starts the nodes, or"
             " address() of hearsay.Controlled if they run elsewhere"
         )
-    if runs_here and overrides(system, "start"):
+    if is_local and overrides(system, "start"):
         raise ValueError(f"{name} has command() and start(); only one of them can start nodes")
-    for method, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS)):
+    for method, other in (*_METHOD_PAIRS, *(pair[::-1] for pair in _METHOD_PAIRS)):
         if overrides(system, method) and not overrides(system, other):
             raise ValueError(f"{name} has {method}(), and needs {other}(), too")
-    if isinstance(system.messages, MaelstromNetwork) and not runs_here:
+    if isinstance(system.messages, MaelstromNetwork) and not is_local:
         raise ValueError(f"{name} has a MaelstromNetwork, so it needs command()")
 
 
@@ -182,7 +184,7 @@ def options_of(system: System) -> dict[str, Any]:
         BadInput: A type annotation in the system's class cannot be resolved.
     """
     try:
-        return {one.attribute: one.kind for one in options.declared_by(system, Reconfigurable)}
+        return {one.attribute: one.kind for one in options.declared_options(system, Reconfigurable)}
     except BadSetting as error:
         raise BadOption("--system", error.problem) from error
 
@@ -196,10 +198,10 @@ def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -
     known = options_of(system)
     for name, text in settings.items():
         if name.replace("-", "_") not in known:
-            there = options.list_options(name, "it", known)
+            available = options.suggest_options(name, "it", known)
             raise BadOption(
                 f"--set {name}",
-                f"{type(system).__name__} has no such option; {there}"
+                f"{type(system).__name__} has no such option; {available}"
                 " (--option sets those of the workload)",
             )
         try:
@@ -243,8 +245,8 @@ def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
     name = type(system).__name__
     roles: object = system.roles
     if not isinstance(roles, Mapping) or not all(
-        isinstance(role, str) and role and type(many) is int and many > 0
-        for role, many in roles.items()
+        isinstance(role, str) and role and type(size) is int and size > 0
+        for role, size in roles.items()
     ):
         raise BadOption(
             "--system",
@@ -257,6 +259,6 @@ def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
             raise BadOption("--system", f"{name}.clients.roles: {problem}")
     numbers = count()
     return {
-        role: tuple(NodeId(f"n{next(numbers)}") for _ in range(many))
-        for role, many in roles.items()
+        role: tuple(NodeId(f"n{next(numbers)}") for _ in range(size))
+        for role, size in roles.items()
     }

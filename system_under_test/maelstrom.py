@@ -44,7 +44,7 @@ class MaelstromClient:
     def __init__(self, node: Node) -> None:
         """Connect to ``node``, of a system whose ``messages`` are a ``MaelstromNetwork``."""
         self._node = node.name
-        self._sent = 0
+        self._msg_id = 0
         self._connection = socket.create_connection((node.host, node.port()))
         self._answers = self._connection.makefile("rb")
 
@@ -58,20 +58,20 @@ class MaelstromClient:
             MalformedAnswer: The answer has the wrong type; or, later, a field is missing or wrong.
             ConnectionError: The node has ended.
         """
-        self._sent += 1
-        body = {"type": kind, "msg_id": self._sent, **fields}
+        self._msg_id += 1
+        body = {"type": kind, "msg_id": self._msg_id, **fields}
         self._connection.sendall(json.dumps(body, separators=(",", ":")).encode() + b"\n")
         for line in self._answers:
             body = json.loads(line)
-            if body.get("in_reply_to") == self._sent:
+            if body.get("in_reply_to") == self._msg_id:
                 answer = AnswerBody(body, self._node, kind)
                 if answer["type"] == "error":
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
             if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(
-                self._sent
+                self._msg_id
             ):
-                AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._sent}")
+                AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._msg_id}")
         raise ConnectionError("the node has ended")
 
     def close(self) -> None:
@@ -79,24 +79,24 @@ class MaelstromClient:
         self._connection.close()
 
 
-_QUOTE_MAX: Final = 200
+_QUOTE_MAX_CHARS: Final = 200
 
 
 class AnswerBody(dict[str, Any]):
     """The body of an answer; reading a field that it lacks raises ``MalformedAnswer``."""
 
-    def __init__(self, body: dict[str, Any], node: str, asked: str) -> None:
-        """Take what ``node`` answered to a request of the type ``asked``.
+    def __init__(self, body: dict[str, Any], node: str, request_type: str) -> None:
+        """Take what ``node`` answered to a request of the type ``request_type``.
 
         Raises:
             MalformedAnswer: Its type is neither that of a success, nor "error" with a code.
         """
         super().__init__(body)
-        self._place: Final = f"{node} answered {asked!r}"
+        self._context: Final = f"{node} answered {request_type!r}"
         if self["type"] == "error":
             self.field("code", int)
-        elif self["type"] != f"{asked}_ok":
-            self.reject(f"its type is not '{asked}_ok'")
+        elif self["type"] != f"{request_type}_ok":
+            self.reject(f"its type is not '{request_type}_ok'")
 
     def __missing__(self, name: str) -> NoReturn:
         self.reject(f"it lacks the field {name!r}")
@@ -108,8 +108,8 @@ class AnswerBody(dict[str, Any]):
         except msgspec.ValidationError as error:
             self.reject(f"its field {name!r} is wrong: {error}")
 
-    def reject(self, why: str) -> NoReturn:
-        """Raise ``MalformedAnswer``, which quotes this answer and says ``why`` it is wrong."""
+    def reject(self, reason: str) -> NoReturn:
+        """Raise ``MalformedAnswer``, which quotes this answer and says ``reason`` it is wrong."""
         text = json.dumps(self)
-        quote = text if len(text) <= _QUOTE_MAX else f"{text[:_QUOTE_MAX]}..."
-        raise MalformedAnswer(f"{self._place} with {quote}, but {why}")
+        quote = text if len(text) <= _QUOTE_MAX_CHARS else f"{text[:_QUOTE_MAX_CHARS]}..."
+        raise MalformedAnswer(f"{self._context} with {quote}, but {reason}")

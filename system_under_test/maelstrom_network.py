@@ -34,20 +34,20 @@ class MaelstromNetwork:
     topology: Topology = "grid"
 
     def __post_init__(self) -> None:
-        for word, kind in ((self.distribution, LatencyDistribution), (self.topology, Topology)):
-            if word not in get_args(kind):
-                raise ValueError(not_one_of(word, get_args(kind)))
+        for value, kind in ((self.distribution, LatencyDistribution), (self.topology, Topology)):
+            if value not in get_args(kind):
+                raise ValueError(not_one_of(value, get_args(kind)))
 
-    def draw_latency_s(self, rng: random.Random) -> float:
+    def sample_latency_s(self, rng: random.Random) -> float:
         """Draw the seconds that one message takes."""
-        mean = self.latency_ms / 1000
+        mean_s = self.latency_ms / 1000
         match self.distribution:
             case "constant":
-                return mean
+                return mean_s
             case "uniform":
-                return rng.uniform(0, 2 * mean)
+                return rng.uniform(0, 2 * mean_s)
             case "exponential":
-                return mean * rng.expovariate(1)
+                return mean_s * rng.expovariate(1)
             case _:
                 assert_never(self.distribution)
 
@@ -55,23 +55,23 @@ class MaelstromNetwork:
         """Map each of ``nodes`` to its neighbours, in the order in which Maelstrom lists them."""
         count = len(nodes)
         return {
-            node: [nodes[other] for other in self._beside(place, count) if 0 <= other < count]
-            for place, node in enumerate(nodes)
+            node: [nodes[other] for other in self._adjacent(index, count) if 0 <= other < count]
+            for index, node in enumerate(nodes)
         }
 
-    def _beside(self, place: int, count: int) -> list[int]:
-        """Return the places next to ``place``; some may lie outside the ``count`` that exist."""
+    def _adjacent(self, index: int, count: int) -> list[int]:
+        """Return the places next to ``index``; some may lie outside the ``count`` that exist."""
         match self.topology:
             case "grid":
                 side = math.ceil(math.sqrt(count))
-                in_row = (near for near in (place + 1, place - 1) if near // side == place // side)
-                return [place + side, place - side, *in_row]
+                in_row = (near for near in (index + 1, index - 1) if near // side == index // side)
+                return [index + side, index - side, *in_row]
             case "line":
-                return [place - 1, place + 1]
+                return [index - 1, index + 1]
             case "tree" | "tree2" | "tree3" | "tree4":
                 width = int(self.topology.removeprefix("tree") or 2)
-                return [(place - 1) // width, *range(place * width + 1, (place + 1) * width + 1)]
+                return [(index - 1) // width, *range(index * width + 1, (index + 1) * width + 1)]
             case "total":
-                return [other for other in range(count) if other != place]
+                return [other for other in range(count) if other != index]
             case _:
                 assert_never(self.topology)

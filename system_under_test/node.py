@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from hearsay.system_under_test.processes.ports import LOOPBACK
-from hearsay.system_under_test.processes.users import as_user
+from hearsay.system_under_test.processes.users import subprocess_user_args
 
 Value = TypeVar("Value")
 
-OUTPUT: Final = "server.log"
+LOG_FILE: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
-RECORDS: Final = (OUTPUT, "trace.jsonl")
+HARNESS_FILES: Final = (LOG_FILE, "trace.jsonl")
 """The files in a node's directory that Hearsay reads after the run; no fault touches them."""
 
 _LINES_MAX: Final = 5
@@ -91,7 +91,7 @@ class Node:
         Raises:
             LookupError: There is no such port.
         """
-        return _named(self.ports, name)
+        return _lookup_port(self.ports, name)
 
     def address_of(self, member: str, port: str | None = None) -> str:
         """Return the address at which any node can reach ``member``, such as "127.0.0.1:4711".
@@ -108,7 +108,7 @@ class Node:
         """
         if member not in self.members:
             raise LookupError(f"no node is named {member!r}; there are {list(self.members)}")
-        return _named(self.members[member], port)
+        return _lookup_port(self.members[member], port)
 
     def run(self, *command: object, stdin: str = "") -> str:
         """Run a program, such as ``initdb``, to completion and return its standard output.
@@ -118,26 +118,26 @@ class Node:
         Raises:
             RuntimeError: It failed; the message has its last lines.
         """
-        words = [str(word) for word in command]
-        done: subprocess.CompletedProcess[str] = subprocess.run(  # noqa: S603  The command is the user's own.
-            words,
+        argv = [str(argument) for argument in command]
+        result: subprocess.CompletedProcess[str] = subprocess.run(  # noqa: S603  The command is the user's own.
+            argv,
             input=stdin,
             capture_output=True,
             text=True,
             errors="replace",
             cwd=self.directory,
             check=False,
-            **as_user(self.user),
+            **subprocess_user_args(self.user),
         )
-        if done.returncode != 0:
-            lines = (done.stdout + done.stderr).strip().splitlines()[-_LINES_MAX:]
+        if result.returncode != 0:
+            lines = (result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
             raise RuntimeError(
-                "\n".join((f"{words[0]} ended with exit code {done.returncode}", *lines))
+                "\n".join((f"{argv[0]} ended with exit code {result.returncode}", *lines))
             )
-        return done.stdout
+        return result.stdout
 
 
-def _named(ports: Mapping[str, Value], name: str | None) -> Value:
+def _lookup_port(ports: Mapping[str, Value], name: str | None) -> Value:
     """Return ``ports[name]``, or the first value of ``ports`` if ``name`` is ``None``."""
     if name is None:
         return next(iter(ports.values()))

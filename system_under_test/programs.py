@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-_PLACES: Final = ("usr/lib/postgresql/*/bin", "usr/local/sbin", "usr/sbin")
+_SEARCH_GLOBS: Final = ("usr/lib/postgresql/*/bin", "usr/local/sbin", "usr/sbin")
 """Globs for folders that are often not on PATH. Matches are tried in descending order of name."""
 
 
@@ -24,8 +24,8 @@ def find_program(name: str, *, package: str, installer: str = "apt install") -> 
     Raises:
         FileNotFoundError: The program is not installed.
     """
-    places = (sorted(Path("/").glob(place), reverse=True) for place in _PLACES)
-    folders = (str(folder) for found in places for folder in found)
+    matches = (sorted(Path("/").glob(pattern), reverse=True) for pattern in _SEARCH_GLOBS)
+    folders = (str(folder) for found in matches for folder in found)
     path = os.pathsep.join((os.environ.get("PATH", os.defpath), *folders))
     program = shutil.which(name, path=path)
     if program is None:

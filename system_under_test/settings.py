@@ -19,7 +19,7 @@ Refusal: TypeAlias = type[Exception] | str | int
 ALL_FILES: Final = ("**/*",)
 DAMAGES: Final = ("flip-bit", "zero-block", "truncate", "restore", "wipe")
 
-_CODES: Final = ("sqlstate", "pgcode", "errno", "code", "err_code")
+_ERROR_CODE_ATTRIBUTES: Final = ("sqlstate", "pgcode", "errno", "code", "err_code")
 """The attributes in which the exceptions of database client libraries keep their error code."""
 
 
@@ -145,7 +145,7 @@ class Clients:
             return True
         codes = {str(one) for one in self.refusals if not isinstance(one, type)}
         # An errno does not tell whether the call was executed (104: connection reset).
-        return not isinstance(error, OSError) and not codes.isdisjoint(_codes_of(error))
+        return not isinstance(error, OSError) and not codes.isdisjoint(_error_codes(error))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,13 +236,13 @@ def require_positive(name: str, value: object) -> None:
         raise ValueError(f"{name} is {value!r}, not a positive number")
 
 
-def _codes_of(error: object) -> Iterator[str]:
+def _error_codes(error: object) -> Iterator[str]:
     """Yield whatever may be an error code, from the places where database drivers put one."""
-    for name in _CODES:
+    for name in _ERROR_CODE_ATTRIBUTES:
         code = getattr(error, name, None)
         code = code() if callable(code) else code
         yield str(getattr(code, "name", code))
     for argument in getattr(error, "args", ())[:1]:
         yield str(argument).partition(" ")[0]  # Redis: "NOREPLICAS Not enough good replicas ..."
         if hasattr(argument, "code"):
-            yield from _codes_of(argument)
+            yield from _error_codes(argument)

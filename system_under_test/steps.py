@@ -86,27 +86,31 @@ def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok | Awaitable[Ok]:
         NotImplementedError: The call cannot be made of such steps.
     """
     steps = _steps_of(call)
-    return _awaited(steps, take) if inspect.iscoroutinefunction(take) else _taken(steps, take)
+    return (
+        _run_steps_async(steps, take)
+        if inspect.iscoroutinefunction(take)
+        else _run_steps(steps, take)
+    )
 
 
-def _taken(steps: _Steps, take: Callable[[Step], Any]) -> Ok:
+def _run_steps(steps: _Steps, execute: Callable[[Step], Any]) -> Ok:
     answer = None
     while True:
         try:
             step = steps.send(answer)
         except StopIteration as end:
             return Ok(*end.value)
-        answer = take(step)
+        answer = execute(step)
 
 
-async def _awaited(steps: _Steps, take: Callable[[Step], Awaitable[Any]]) -> Ok:
+async def _run_steps_async(steps: _Steps, execute: Callable[[Step], Awaitable[Any]]) -> Ok:
     answer = None
     while True:
         try:
             step = steps.send(answer)
         except StopIteration as end:
             return Ok(*end.value)
-        answer = await take(step)
+        answer = await execute(step)
 
 
 def _steps_of(call: Call) -> _Steps:
@@ -130,19 +134,19 @@ def _steps_of(call: Call) -> _Steps:
             yield call
             return ()
         case CompareAndSet(key=key, expected=expected, replacement=replacement):
-            held = yield Read(key)
-            if held == expected:
+            current = yield Read(key)
+            if current == expected:
                 yield Write(key, replacement)
-            return (held,)
+            return (current,)
         case Increment(key=key, by=by):
             total = ((yield Read(key)) or 0) + by
             yield Write(key, total)
             return (total,)
         case Transfer(source=source, target=target, amount=amount):
-            left = (yield Read(source)) or 0
-            there = (yield Read(target)) or 0
-            yield Write(source, left - amount)
-            yield Write(target, there + amount)
+            source_balance = (yield Read(source)) or 0
+            target_balance = (yield Read(target)) or 0
+            yield Write(source, source_balance - amount)
+            yield Write(target, target_balance + amount)
             return ()
         case _:
             raise NotImplementedError(call)

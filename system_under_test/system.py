@@ -34,7 +34,7 @@ class Command:
     For example, ``Command(["./server", "--fast"], env={"PORT": node.port()})``.
     """
 
-    words: Sequence[object]
+    argv: Sequence[object]
     env: Mapping[str, object]
 
 

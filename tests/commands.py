@@ -45,7 +45,7 @@ def hearsay_here(
     with (
         chdir(cwd or ROOT),
         patch.object(sys, "argv", typed),
-        patch.object(main, "_end", sys.exit),  # The real ``_end`` would kill pytest's process.
+        patch.object(main, "_exit", sys.exit),  # The real ``_exit`` would kill pytest's process.
         patch.object(typer.main, "get_command", _built_once),
         redirect_stdout(io.StringIO()) as stdout,
         redirect_stderr(io.StringIO()) as stderr,

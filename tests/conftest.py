@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from hearsay.base.garbage_collection import collect_seldom
-from hearsay.base.kernel_cache import use_kernel_cache
+from hearsay.base.garbage_collection import relax_gc
+from hearsay.base.kernel_cache import use_jit_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 
@@ -39,8 +39,8 @@ for _name in ("COLUMNS", "LINES", "FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "
     os.unsetenv(_name)  # readline sets the first two behind the back of ``os.environ``.
 # Or the tests of --network hosts could not run in a worker that has used gRPC before.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-use_kernel_cache()
-collect_seldom()
+use_jit_cache()
+relax_gc()
 
 ASKED_FOR = ("browser", "deep", "deterministic")
 
@@ -84,7 +84,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_collection_finish() -> None:
     """Make garbage collection rare, so that it does not keep scanning all modules and tests."""
-    collect_seldom()
+    relax_gc()
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -9,7 +9,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut
-from hearsay.system_under_test.nodes.holds import Holds
+from hearsay.system_under_test.nodes.holds import StartHolds
 
 
 def node_names(count: int) -> tuple[NodeId, ...]:
@@ -24,7 +24,7 @@ class FakeSystem:
         self._leader = None if leader is None else NodeId(leader)
         self.failing: frozenset[str] = frozenset()
         self.did: list[str] = []
-        self.holds = Holds()
+        self.holds = StartHolds()
         self.dead: set[NodeId] = set()
         self.paused: set[NodeId] = set()
         self.imposed: list[tuple[Link, Condition]] = []
@@ -121,7 +121,9 @@ class FakeSystem:
         return Evidence(f"{node} was removed", effect=True)
 
     async def readmit(self, nodes: Collection[NodeId]) -> str:
-        return "; ".join([(await self.add(node)).words for node in nodes if node in self.removed])
+        return "; ".join(
+            [(await self.add(node)).description for node in nodes if node in self.removed]
+        )
 
     async def transfer(self, target: NodeId | None) -> Evidence:
         self.note(f"transfer to {target}")

@@ -29,7 +29,7 @@ from hearsay.histories.call import (
     GenerateId,
     Increment,
     Indeterminate,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -43,7 +43,7 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
-    answers_with,
+    is_valid_answer_count,
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
@@ -80,7 +80,7 @@ def values() -> st.SearchStrategy[Value]:
 # --- calls ------------------------------------------------------------------------------
 
 
-def _micro(key: st.SearchStrategy[str]) -> st.SearchStrategy[Micro]:
+def _micro(key: st.SearchStrategy[str]) -> st.SearchStrategy[MicroOp]:
     return st.one_of(
         st.builds(Read, key), st.builds(Write, key, VALUES), st.builds(Append, key, VALUES)
     )
@@ -181,7 +181,7 @@ def outcomes(call: Call) -> st.SearchStrategy[Outcome]:
 
 def _definite(call: Call) -> st.SearchStrategy[Outcome]:
     count_max = len(call.micro) if isinstance(call, Txn) else 1
-    counts = [count for count in range(count_max + 1) if answers_with(call, count)]
+    counts = [count for count in range(count_max + 1) if is_valid_answer_count(call, count)]
     answers = st.lists(VALUES | values(), min_size=counts[0], max_size=counts[-1]).map(tuple)
     return answers.map(lambda values: Ok(*values)) | st.just(REFUSED)
 
@@ -200,12 +200,12 @@ def histories(
     """Draw a well-formed history (see the invariants of ``Op``) whose answers are random."""
     of_op = any_calls() if call is None else call
     spans = draw(_spans(ops_max=ops_max, processes_max=processes_max))
-    asked = [draw(of_op) for _ in spans]
+    requested = [draw(of_op) for _ in spans]
     answers = [
         LOST if span.lost else draw(_definite(each))
-        for span, each in zip(spans, asked, strict=True)
+        for span, each in zip(spans, requested, strict=True)
     ]
-    return _history(spans, asked, answers)
+    return _history(spans, requested, answers)
 
 
 @st.composite
@@ -222,7 +222,7 @@ def linearizable_histories(
     invocation on, or never.
     """
     spans = draw(_spans(ops_max=ops_max, processes_max=processes_max))
-    asked = [draw(calls(kind)) for _ in spans]
+    requested = [draw(calls(kind)) for _ in spans]
     effects = [draw(_effect(span)) for span in spans]
     order = sorted(
         (instant, number) for number, instant in enumerate(effects) if instant is not None
@@ -230,12 +230,12 @@ def linearizable_histories(
     objects: dict[str, SequentialObject] = {}
     answers: list[Outcome] = [REFUSED] * len(spans)
     for _, number in order:
-        held = objects.setdefault(asked[number].key, SequentialObject(kind))
-        answers[number] = held.apply(asked[number])
+        held = objects.setdefault(requested[number].key, SequentialObject(kind))
+        answers[number] = held.apply(requested[number])
     for number, span in enumerate(spans):
         if span.lost:
             answers[number] = LOST
-    return _history(spans, asked, answers)
+    return _history(spans, requested, answers)
 
 
 class _Span(NamedTuple):
@@ -290,7 +290,9 @@ def _effect(span: _Span) -> st.SearchStrategy[int | None]:
     return st.integers(span.invoked, span.completed) | st.none()
 
 
-def _history(spans: Sequence[_Span], asked: Sequence[Call], answers: Sequence[Outcome]) -> History:
+def _history(
+    spans: Sequence[_Span], requested: Sequence[Call], answers: Sequence[Outcome]
+) -> History:
     return History.of(
         Op(
             index=index,
@@ -300,7 +302,7 @@ def _history(spans: Sequence[_Span], asked: Sequence[Call], answers: Sequence[Ou
             invoked=Nanos(span.invoked),
             completed=FOREVER if span.lost else Nanos(span.completed),
         )
-        for index, (span, call, outcome) in enumerate(zip(spans, asked, answers, strict=True))
+        for index, (span, call, outcome) in enumerate(zip(spans, requested, answers, strict=True))
     )
 
 
@@ -320,7 +322,7 @@ class SequentialObject:
         self._accounts = {"x": 10, "y": 10, "z": 10}
         self._store: dict[str, SequentialObject] = {}
 
-    def apply(self, call: Call | Micro) -> Outcome:
+    def apply(self, call: Call | MicroOp) -> Outcome:
         match call:
             case Read():
                 return Ok(self._read())
@@ -398,7 +400,7 @@ class SequentialObject:
             case _:
                 assert_never(call)
 
-    def _micro(self, step: Micro) -> tuple[Value, ...]:
+    def _micro(self, step: MicroOp) -> tuple[Value, ...]:
         outcome = self._store.setdefault(step.key, SequentialObject("register")).apply(step)
         assert isinstance(outcome, Ok), outcome
         return outcome.values

@@ -33,8 +33,8 @@ for line in sys.stdin:
 
 
 def require_supervisor() -> None:
-    if (why := probe.obstacle()) is not None:
-        pytest.skip(why)
+    if (reason := probe.unsupported_reason()) is not None:
+        pytest.skip(reason)
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,8 +27,8 @@ def marks(path: Path) -> list[pytest.MarkDecorator]:
     "example", [pytest.param(path, id=path.stem, marks=marks(path)) for path in EXAMPLES]
 )
 def test_example_succeeds_and_prints_its_verdict(example: Path, tmp_path: Path) -> None:
-    said = python(example, cwd=tmp_path)
-    assert "Valid: " in said or "Invalid: " in said
+    message = python(example, cwd=tmp_path)
+    assert "Valid: " in message or "Invalid: " in message
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)

@@ -17,8 +17,8 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Append, Micro, Read, Txn
-from hearsay.histories.formats.codecs.transactions import LISTS
+from hearsay.histories.call import Append, MicroOp, Read, Txn
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.workloads.shapes import ELEMENTS
 from hearsay.workloads.transactional import TxnWorkload
 
@@ -28,17 +28,17 @@ class ListAppend(TxnWorkload):
 
     name = "append"
     answers = {Txn: {Read: ELEMENTS, Append: None}}
-    codec = LISTS
+    codec = LIST_TXNS
 
     @property
     def checkers(self) -> Sequence[Checker]:
         return (TransactionChecker("append"), *self.sanity_checkers)
 
     @property
-    def spoilt_percent(self) -> int:
+    def abort_percent(self) -> int:
         return self.refused_percent
 
-    def write(self, key: str, value: int) -> Micro:
+    def write(self, key: str, value: int) -> MicroOp:
         return Append(key, value)
 
 

@@ -24,7 +24,7 @@ from hearsay.histories.call import (
     Transfer,
     Txn,
 )
-from hearsay.histories.formats.codecs.banks import Banks
+from hearsay.histories.formats.codecs.banks import BankCodec
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
@@ -39,7 +39,7 @@ from hearsay.workloads.generators.base import (
 )
 from hearsay.workloads.generators.combinators import UntilOk
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
@@ -61,7 +61,7 @@ class Bank(Workload):
 
     name = "bank"
     answers = {Transfer: None, Txn: {Read: VALUE}}
-    codec = Banks()
+    codec = BankCodec()
     acknowledged_min, concurrency_min = 50, 2
 
     accounts: int = option(8, "number of accounts", least=2)
@@ -78,16 +78,16 @@ class Bank(Workload):
     @property
     def checkers(self) -> Sequence[Checker]:
         is_borrowed = self.funds is Funds.BORROWED
-        return (BankChecker(total=0, may_owe=True) if is_borrowed else BankChecker(),)
+        return (BankChecker(total=0, allow_negative=True) if is_borrowed else BankChecker(),)
 
     def generator(self, rng: random.Random) -> Generator:
-        return Phases((*self._opening(), Transfers(self, draws_from(rng))))
+        return Phases((*self._create_accounts(), Transfers(self, rng_state_from(rng))))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         del calls
-        return Phases((*self._opening(), read_all([_snapshot(self)])))
+        return Phases((*self._create_accounts(), read_all([_snapshot(self)])))
 
-    def _opening(self) -> Iterable[Generator]:
+    def _create_accounts(self) -> Iterable[Generator]:
         """Yield generators that each transfer the amount 0, so that all accounts exist."""
         first, *others = _accounts(self)
         for account in others:
@@ -99,12 +99,12 @@ class Transfers:
     """Generates an endless mix of transfers and of transactions that read all accounts."""
 
     workload: Bank
-    draws: Draws
+    draws: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = draw(self.draws)
+        number, draws = next_random(self.draws)
         call: Call = _snapshot(self.workload)
         if (number >> 32) % 100 >= self.workload.snapshots_percent:
             accounts = _accounts(self.workload)

@@ -14,7 +14,7 @@ from hearsay.checker.metrics import Metric
 from hearsay.checker.model import Model
 from hearsay.histories.call import Call, function_name
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.user_calls import UserCalls
+from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.history import History
 from hearsay.workloads.generators.base import (
     Calls,
@@ -125,7 +125,7 @@ class Workload:
     @property
     def codec(self) -> Codec:
         """Return the way in which other tools, such as Jepsen, write this workload's calls."""
-        return UserCalls.of(self, self.model, *self.checkers)
+        return UserCallCodec.of(self, self.model, *self.checkers)
 
     def calls(self, rng: random.Random) -> Iterable[Call]:
         """Yield the calls of the run; draw every random choice from ``rng``.

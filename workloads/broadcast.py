@@ -19,15 +19,15 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
+from hearsay.checker.by_workload.stable_latency import METRIC_DESCRIPTIONS, stable_latencies
 from hearsay.checker.metrics import Metric
 from hearsay.histories.call import Add, Call, Read
-from hearsay.histories.formats.codecs.containers import Sets
+from hearsay.histories.formats.codecs.containers import SetCodec
 from hearsay.histories.history import History
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all, read_once
-from hearsay.workloads.keyed import QUIET, Duplicates, keys_of
+from hearsay.workloads.keyed import QUIET_MS_HELP, Duplicates, keys_of
 from hearsay.workloads.options import option
 from hearsay.workloads.sets_full import SetFull
 from hearsay.workloads.shapes import ELEMENTS
@@ -38,16 +38,16 @@ class Broadcast(Workload):
 
     name = "broadcast"
     answers = {Read: ELEMENTS, Add: None}
-    codec = Sets()
+    codec = SetCodec()
     acknowledged_min, observed_min = 20, 10
-    measures = MEASURES
+    measures = METRIC_DESCRIPTIONS
 
     reads_percent: int = option(40, "percentage of reads", most=100)
     calls_per_set: int = option(400, "number of calls on a set before a new set is used", least=1)
     duplicates: Duplicates = option(
         Duplicates.FORBIDDEN, "checker's rule for messages that one read lists more than once"
     )
-    quiet_ms: int = option(0, QUIET)
+    quiet_ms: int = option(0, QUIET_MS_HELP)
 
     @property
     def quiet_s(self) -> float:
@@ -55,8 +55,8 @@ class Broadcast(Workload):
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        may_repeat = self.duplicates is Duplicates.ALLOWED
-        return (SetFullChecker(may_repeat=may_repeat, was_quiet=self.quiet_ms > 0),)
+        allow_duplicates = self.duplicates is Duplicates.ALLOWED
+        return (SetFullChecker(allow_duplicates=allow_duplicates, quiesced=self.quiet_ms > 0),)
 
     def metrics(self, history: History) -> Iterable[Metric]:
         return stable_latencies(history)

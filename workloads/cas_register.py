@@ -15,7 +15,7 @@ from typing import Final, Literal
 
 from hearsay.histories.call import Call, CompareAndSet, Write
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyDistribution, pick
+from hearsay.workloads.keyed import KeyDistribution, KeyState, choose_index
 from hearsay.workloads.options import option
 from hearsay.workloads.register import Register
 
@@ -35,17 +35,19 @@ class CasRegisterWorkload(Register):
         KeyDistribution.UNIFORM, "distribution of the written values"
     )
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         rest = number // 100
-        value = self.value_min + pick(self.value_distribution, self.values, rest)
+        value = self.value_min + choose_index(self.value_distribution, self.values, rest)
         match super().call(key, process, number):
             case Write(key=name, value=int()):
                 return Write(name, value)
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.
                 guess = self.value_min + rest // self.values % self.values
-                wild = rest // self.values**2 % 2 or (seen is None and self.expected == "present")
-                return CompareAndSet(name, guess if wild else seen, value)
+                use_guess = rest // self.values**2 % 2 or (
+                    seen is None and self.expected == "present"
+                )
+                return CompareAndSet(name, guess if use_guess else seen, value)
             case call:
                 return call
 

@@ -10,7 +10,7 @@ from typing import Final, cast
 
 from hearsay.checker.base import Checker
 from hearsay.checker.final_answers import FinalAnswersChecker
-from hearsay.checker.functions import checkers_for
+from hearsay.checker.functions import as_checkers
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.vacuity import VacuityChecker
@@ -21,12 +21,12 @@ from hearsay.workloads.limits import limit_options, limits_of
 from hearsay.workloads.options import (
     Option,
     Setting,
-    list_options,
     options_of,
-    settings_of,
+    parse_settings,
+    suggest_options,
     with_settings,
 )
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 _MODULES: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -87,9 +87,11 @@ WORKLOADS: Final[Mapping[str, Workload]] = _Workloads()
 """Each workload with its default options."""
 
 
-def names_of_workloads() -> dict[str, str]:
+def workload_names() -> dict[str, str]:
     """Map the name of each stock workload to itself, and then other tools' names to ours."""
-    return {name: name for name in WORKLOADS} | {name: it.workload for name, it in PEERS.items()}
+    return {name: name for name in WORKLOADS} | {
+        name: it.workload for name, it in WORKLOAD_ALIASES.items()
+    }
 
 
 def _module(name: str) -> ModuleType:
@@ -106,8 +108,8 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     chosen = _find(which)
     given = settings or {}
     known = [one.name for one in all_options(chosen)] if given else []
-    for foreign in sorted(given.keys() - known):
-        raise BadSetting(foreign, f"unknown option; {list_options(foreign, chosen.name, known)}")
+    for unknown in sorted(given.keys() - known):
+        raise BadSetting(unknown, f"unknown option; {suggest_options(unknown, chosen.name, known)}")
     clients(given)
     limits_of(chosen, given)
     return with_settings(chosen, given, Workload)
@@ -127,7 +129,7 @@ def is_stock(chosen: Workload) -> bool:
     return type(chosen).__module__.startswith("hearsay.workloads.")
 
 
-def about(which: str | Workload) -> str:
+def describe_workload(which: str | Workload) -> str:
     """Return what a workload does, finds and misses; the first line is a summary.
 
     Raises:
@@ -166,32 +168,32 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
         BadSetting: The workload has no such option, or the option cannot have that value.
     """
     if which is None:
-        return settings_of(texts, (*options_of(CLIENTS), *limit_options(None)), "every workload")
-    return settings_of(texts, all_options(which), _find(which).name)
+        return parse_settings(texts, (*options_of(CLIENTS), *limit_options(None)), "every workload")
+    return parse_settings(texts, all_options(which), _find(which).name)
 
 
 def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
     """Return the checkers of a workload: that of its model, its own, and that it did enough."""
     model = MODELS[chosen.model](None) if isinstance(chosen.model, str) else chosen.model
-    judges: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
-    judges += checkers_for(chosen.checkers, beside=judges)
-    judges += [FinalAnswersChecker()] if chosen.quiet_s else []
-    enough = VacuityChecker(
+    checkers: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
+    checkers += as_checkers(chosen.checkers, existing=checkers)
+    checkers += [FinalAnswersChecker()] if chosen.quiet_s else []
+    vacuity = VacuityChecker(
         acknowledged_min=chosen.acknowledged_min,
         observed_min=chosen.observed_min,
         concurrency_min=chosen.concurrency_min,
     )
-    return (*judges, enough)
+    return (*checkers, vacuity)
 
 
-def is_judged_by(chosen: Workload, setting: str) -> bool:
+def affects_checking(chosen: Workload, setting: str) -> bool:
     """Return whether the option ``setting`` may affect how a workload checks histories."""
     if setting in (one.name for one in options_of(CLIENTS)):
         return False
     if not is_stock(chosen) or setting in (one.name for one in limit_options(chosen)):
         return True
     option = next(option for option in options(chosen) if option.name == setting)
-    values = option.words or option.bounds or ()
+    values = option.choices or option.bounds or ()
     first, *others = [all_checkers(workload(chosen, {setting: value})) for value in values]
     return any(one != first for one in others)
 

@@ -16,8 +16,8 @@ from typing import Final
 
 from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.histories.call import Call, Read, Write
-from hearsay.histories.formats.codecs.registers import Registers
-from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.histories.formats.codecs.registers import RegisterCodec
+from hearsay.workloads.keyed import KeyState, MixedWorkload
 from hearsay.workloads.shapes import VALUE
 
 
@@ -27,13 +27,13 @@ class Causal(MixedWorkload):
     name = "causal"
     checkers = (CausalChecker(),)
     answers = {Read: VALUE, Write: None}
-    codec = Registers()
+    codec = RegisterCodec()
 
     keys_active, ops_per_key, reads_percent = 3, 100, 60
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         del number
-        return Write(key.name, key.unique)
+        return Write(key.name, key.unique_value)
 
 
 WORKLOAD: Final = Causal()

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.by_workload.orders import CausalReverseChecker
-from hearsay.histories.formats.codecs.orders import Presence
+from hearsay.histories.formats.codecs.orders import PresenceCodec
 from hearsay.workloads.long_fork import LongFork
 
 
@@ -23,7 +23,7 @@ class CausalReverse(LongFork):
 
     name = "causal-reverse"
     checkers = (CausalReverseChecker(),)
-    codec = Presence()
+    codec = PresenceCodec()
 
 
 WORKLOAD: Final = CausalReverse()

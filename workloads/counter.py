@@ -22,15 +22,15 @@ from hearsay.histories.call import (
     Increment,
     Read,
 )
-from hearsay.histories.formats.codecs.counters import Counters
+from hearsay.histories.formats.codecs.counters import CounterCodec
 from hearsay.workloads.keyed import (
     ConvergentWorkload,
-    Key,
+    KeyState,
 )
 from hearsay.workloads.options import option
-from hearsay.workloads.shapes import VALUE, Shape, is_single
+from hearsay.workloads.shapes import VALUE, Shape, is_scalar
 
-SUM: Final = Shape("sum", "the sum after the increment, if known", is_single, may_lack=True)
+SUM: Final = Shape("sum", "the sum after the increment, if known", is_scalar, may_lack=True)
 
 
 class CounterWorkload(ConvergentWorkload):
@@ -38,7 +38,7 @@ class CounterWorkload(ConvergentWorkload):
 
     name = "counter"
     answers = {Read: VALUE, Increment: SUM}
-    codec = Counters()
+    codec = CounterCodec()
 
     ops_per_key = 100
     decrements_percent: int = option(0, "percentage of increments that are negative", most=100)
@@ -46,13 +46,13 @@ class CounterWorkload(ConvergentWorkload):
 
     @property
     def model(self) -> Model[Any] | None:
-        return None if self.converges else Counter()
+        return None if self.is_eventual else Counter()
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (CounterChecker(),) if self.converges else ()
+        return (CounterChecker(),) if self.is_eventual else ()
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         is_negative = number // 100 % 100 < self.decrements_percent
         step = number % 5
         return Increment(key.name, -1 - step if is_negative else self.increment_min + step)

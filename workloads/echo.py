@@ -16,11 +16,11 @@ from typing import Final, Literal
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codecs.echoes import Echoes
+from hearsay.histories.formats.codecs.echoes import EchoCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
@@ -30,7 +30,7 @@ class Echo(KeyedWorkload):
 
     name = "echo"
     answers = {Txn: {Write: None, Read: VALUE}}
-    codec = Echoes()
+    codec = EchoCodec()
     acknowledged_min, concurrency_min = 10, 1
 
     payloads: Literal["numbers", "texts"] = option("numbers", "kind of values that are sent")
@@ -42,9 +42,9 @@ class Echo(KeyedWorkload):
     def checkers(self) -> Sequence[Checker]:
         return (EchoChecker(must_answer=self.unanswered == "forbidden"),)
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process, number
-        return self._echo(key.name, key.unique)
+        return self._echo(key.name, key.unique_value)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         del calls

@@ -21,7 +21,7 @@ from hearsay.histories.call import (
     Call,
     GenerateId,
 )
-from hearsay.histories.formats.codecs.counters import Identifiers
+from hearsay.histories.formats.codecs.counters import UniqueIdCodec
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import EachWorker, Generator, Repeat, once
 from hearsay.workloads.options import option
@@ -34,13 +34,13 @@ ID: Final = Shape(
 )
 
 
-class Ids(Workload):
+class UniqueIds(Workload):
     """The unique-ids workload."""
 
     name = "unique-ids"
     checkers = (UniqueIdsChecker(),)
     answers = {GenerateId: ID}
-    codec = Identifiers()
+    codec = UniqueIdCodec()
     acknowledged_min, concurrency_min = 20, 2
 
     final_ids: int = option(5, "number of IDs that each client requests at the end", least=1)
@@ -54,4 +54,4 @@ class Ids(Workload):
         return EachWorker(Repeat(once(GenerateId("ids")), self.final_ids))
 
 
-WORKLOAD: Final = Ids()
+WORKLOAD: Final = UniqueIds()

@@ -19,13 +19,13 @@ from typing import Final
 
 from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.histories.call import Append, Call, Read, Txn
-from hearsay.histories.formats.codecs.transactions import LISTS
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.shapes import ELEMENTS
 
 
-def _look(key: str) -> tuple[Read, Read]:
+def _cell_reads(key: str) -> tuple[Read, Read]:
     return Read(f"{key}.a"), Read(f"{key}.b")
 
 
@@ -35,14 +35,14 @@ class Insert(KeyedWorkload):
     name = "insert"
     checkers = (InsertChecker(),)
     answers = {Txn: {Read: ELEMENTS, Append: None}}
-    codec = LISTS
+    codec = LIST_TXNS
 
     keys_active, ops_per_key = 3, 4
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process
-        cell = _look(key.name)[number % 2].key
-        return Txn(key.name, (*_look(key.name), Append(cell, key.unique)))
+        cell = _cell_reads(key.name)[number % 2].key
+        return Txn(key.name, (*_cell_reads(key.name), Append(cell, key.unique_value)))
 
 
 WORKLOAD: Final = Insert()

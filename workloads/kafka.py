@@ -31,15 +31,15 @@ from hearsay.histories.call import (
     Send,
     Txn,
 )
-from hearsay.histories.formats.codecs.logs import OffsetLogs
+from hearsay.histories.formats.codecs.logs import KafkaCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Calls, EachWorker, Generator, Phases
 from hearsay.workloads.generators.consumers import CommittingConsumers, Consumers
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import draws_from
+from hearsay.workloads.generators.rng import rng_state_from
 from hearsay.workloads.keyed import (
-    Key,
     KeyedCalls,
+    KeyState,
     MixedWorkload,
     keys_of,
 )
@@ -70,12 +70,12 @@ class LogsWorkload(MixedWorkload):
     """Transactions of one step, which sends a message or polls a log."""
 
     answers: Answers = {Txn: {Send: OFFSET, Poll: MESSAGES}}
-    codec = OffsetLogs()
+    codec = KafkaCodec()
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process
         polls = number % 100 < self.reads_percent
-        return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique),))
+        return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique_value),))
 
     def generator(self, rng: random.Random) -> Generator:
         inner = super().generator(rng)
@@ -110,7 +110,7 @@ class Kafka(LogsWorkload):
         assert isinstance(consumers, Consumers)
         if self.offsets is Offsets.LOCAL:
             return consumers
-        return CommittingConsumers(consumers.inner, draws_from(rng))
+        return CommittingConsumers(consumers.inner, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return the final polls, after which every client lists the committed offsets."""

@@ -29,10 +29,10 @@ from hearsay.histories.op import ProcessId
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all, read_once
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 
-QUIET: Final = (
+QUIET_MS_HELP: Final = (
     "pause before each node is read once; with 0, they are read at once and until they agree"
 )
 
@@ -47,7 +47,7 @@ class KeyDistribution(Enum):
     """The first of the keys in use gets 80% of the calls."""
 
 
-class Promise(Enum):
+class ReadConsistency(Enum):
     """The consistency that an object promises to its readers."""
 
     LINEARIZABLE = "linearizable"
@@ -74,29 +74,29 @@ class KeyedWorkload(Workload):
     )
 
     @property
-    def converges(self) -> bool:
+    def is_eventual(self) -> bool:
         """Return whether only eventual consistency is required, so that reads may be stale."""
         return False
 
     @property
     def observed_min(self) -> int:
         # A test for convergence may have no observations other than its final reads.
-        return 1 if self.converges else 10
+        return 1 if self.is_eventual else 10
 
     @property
     def concurrency_min(self) -> int:
-        return 1 if self.converges else 2
+        return 1 if self.is_eventual else 2
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         """Return the next call of a process on a key; ``number`` is random, in 0 .. 2**32 - 1."""
         raise NotImplementedError
 
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple(map(_fresh, range(self.keys_active)))
-        return KeyedCalls(self, keys, self.keys_active, draws_from(rng))
+        keys = tuple(map(_new_key, range(self.keys_active)))
+        return KeyedCalls(self, keys, self.keys_active, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(_reads_of(calls), may_lag=self.converges)
+        return read_all(_reads_of(calls), may_lag=self.is_eventual)
 
 
 class MixedWorkload(KeyedWorkload):
@@ -104,11 +104,11 @@ class MixedWorkload(KeyedWorkload):
 
     reads_percent: int = option(40, "percentage of reads", most=100)
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process
         return Read(key.name) if number % 100 < self.reads_percent else self.update(key, number)
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         """Return the next call that changes ``key``; ``number`` is random."""
         raise NotImplementedError
 
@@ -116,12 +116,14 @@ class MixedWorkload(KeyedWorkload):
 class ConvergentWorkload(MixedWorkload):
     """A workload that can be checked for linearizability or for eventual consistency."""
 
-    consistency: Promise = option(Promise.LINEARIZABLE, "consistency that reads must have")
-    quiet_ms: int = option(0, QUIET)
+    consistency: ReadConsistency = option(
+        ReadConsistency.LINEARIZABLE, "consistency that reads must have"
+    )
+    quiet_ms: int = option(0, QUIET_MS_HELP)
 
     @property
-    def converges(self) -> bool:
-        return self.consistency is Promise.EVENTUAL
+    def is_eventual(self) -> bool:
+        return self.consistency is ReadConsistency.EVENTUAL
 
     @property
     def quiet_s(self) -> float:
@@ -131,7 +133,7 @@ class ConvergentWorkload(MixedWorkload):
         return read_once(_reads_of(calls)) if self.quiet_ms else super().final_generator(calls)
 
 
-class Key(Struct, frozen=True):
+class KeyState(Struct, frozen=True):
     """The generator's state for one key that is currently in use.
 
     ``calls`` is the number of calls made on it so far; ``in_flight`` of them have not completed.
@@ -145,7 +147,7 @@ class Key(Struct, frozen=True):
     observed: Scalar = None
 
     @property
-    def unique(self) -> int:
+    def unique_value(self) -> int:
         """Return a number that no other call on this key gets."""
         return self.calls + 1
 
@@ -154,42 +156,44 @@ class KeyedCalls(Struct, frozen=True):
     """An endless generator: it picks one of the active ``keys``; the workload makes the call."""
 
     workload: KeyedWorkload
-    keys: tuple[Key, ...]
+    keys: tuple[KeyState, ...]
     next_number: int
-    draws: Draws
+    draws: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = draw(self.draws)
-        start = pick(self.workload.key_distribution, len(self.keys), number & _LOW)
+        number, draws = next_random(self.draws)
+        start = choose_index(self.workload.key_distribution, len(self.keys), number & _LOW_32_BITS)
         at, in_flight_max = start, self.workload.concurrency_per_key_max
         while (key := self.keys[at]).in_flight >= in_flight_max:
             if (at := (at + 1) % len(self.keys)) == start:
                 return PENDING, self
         call = self.workload.call(key, context.free[0], number >> 32)
-        after = Key(key.name, key.calls + 1, key.in_flight + 1, key.observed)
+        after = KeyState(key.name, key.calls + 1, key.in_flight + 1, key.observed)
         return Invoke(context.free[0], call), self._with(at, after, draws)
 
     def update(self, completion: Completion) -> Generator:
         name = completion.call.key
         for at, key in enumerate(self.keys):
             if key.name == name:
-                after = Key(key.name, key.calls, key.in_flight - 1, _observed(completion, key))
+                after = KeyState(
+                    key.name, key.calls, key.in_flight - 1, _latest_value(completion, key)
+                )
                 return self._with(at, after, self.draws)
         return self  # The key was retired while the call was in flight.
 
-    def _with(self, at: int, key: Key, draws: Draws) -> KeyedCalls:
+    def _with(self, at: int, key: KeyState, draws: RngState) -> KeyedCalls:
         next_number = self.next_number
         if key.calls == self.workload.ops_per_key:
-            key = _fresh(next_number)
+            key = _new_key(next_number)
             next_number += 1
         keys = list(self.keys)
         keys[at] = key
         return KeyedCalls(self.workload, tuple(keys), next_number, draws)
 
 
-def pick(distribution: KeyDistribution, count: int, number: int) -> int:
+def choose_index(distribution: KeyDistribution, count: int, number: int) -> int:
     """Return an index below ``count``, given a random ``number`` uniform in 0 .. 2**32 - 1."""
     match distribution:
         case KeyDistribution.UNIFORM:
@@ -197,7 +201,7 @@ def pick(distribution: KeyDistribution, count: int, number: int) -> int:
         case KeyDistribution.HOT:
             return 0 if count == 1 or number % 5 else 1 + number // 5 % (count - 1)
         case KeyDistribution.ZIPF:
-            weights = [_WEIGHT // (at + 1) for at in range(count)]
+            weights = [_ZIPF_WEIGHT // (at + 1) for at in range(count)]
             left = number % sum(weights)
             for at, weight in enumerate(weights):
                 if left < weight:
@@ -229,16 +233,16 @@ def _reads_of(calls: Iterable[Call]) -> tuple[Call, ...]:
     )
 
 
-_LOW: Final = 2**32 - 1
-_WEIGHT: Final = 2**20
+_LOW_32_BITS: Final = 2**32 - 1
+_ZIPF_WEIGHT: Final = 2**20
 """The Zipf weight of the busiest key. Integer weights give the same draws on every machine."""
 
 
-def _fresh(number: int) -> Key:
-    return Key(f"k{number}")
+def _new_key(number: int) -> KeyState:
+    return KeyState(f"k{number}")
 
 
-def _observed(completion: Completion, key: Key) -> Scalar:
+def _latest_value(completion: Completion, key: KeyState) -> Scalar:
     """Return the latest known value of ``key``, taking ``completion`` into account.
 
     For a versioned register this is a version, and for a log an offset.
@@ -252,8 +256,8 @@ def _observed(completion: Completion, key: Key) -> Scalar:
         case Write():
             seen = call.value
         case CompareAndSet():
-            held = outcome.values[0]
-            seen = call.replacement if held == call.expected else held
+            previous = outcome.values[0]
+            seen = call.replacement if previous == call.expected else previous
         case Put(version=version):
             seen = version + 1  # A lower bound if the put named an outdated version.
         case Txn(micro=(Send(), *_)):

@@ -11,12 +11,12 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.errors import BadSetting
 from hearsay.workloads.options import NUMBER_MAX, Option, Setting
 
-_OF_EVERY_RUN: Final = {
+_COMMON_METRICS: Final = {
     MSGS_PER_OP: "messages between servers per operation, if the system records its messages"
 }
 
 
-class _Share(Option):
+class _FractionOption(Option):
     """An option whose value is a fraction, or "total" for 1."""
 
     @property
@@ -25,44 +25,49 @@ class _Share(Option):
 
     def parse(self, setting: Setting) -> float:
         with suppress(ValueError):
-            if 0 <= (share := 1.0 if setting == "total" else float(setting)) <= 1:
-                return share
+            if 0 <= (fraction := 1.0 if setting == "total" else float(setting)) <= 1:
+                return fraction
         raise BadSetting(self.name, f"{str(setting)!r} is neither total nor a number from 0 to 1")
 
 
-_AVAILABILITY: Final = _Share(
+_AVAILABILITY: Final = _FractionOption(
     attribute=AVAILABILITY,
     kind=float,
-    meaning="least share of all calls that must succeed; failed and unanswered ones do not",
+    description="least share of all calls that must succeed; failed and unanswered ones do not",
     default="none",
 )
 
 
-def limit_options(chosen: Workload | None) -> tuple[Option, ...]:
+def limit_options(workload: Workload | None) -> tuple[Option, ...]:
     """Return the option of each metric of a workload; for ``None``, of those that any run has."""
-    return tuple(option for _, option in _options(chosen))
+    return tuple(option for _, option in _options(workload))
 
 
-def limits_of(chosen: Workload | None, settings: Mapping[str, Setting]) -> tuple[MetricLimit, ...]:
+def limits_of(
+    workload: Workload | None, settings: Mapping[str, Setting]
+) -> tuple[MetricLimit, ...]:
     """Return the limits that ``settings`` set.  Raises BadSetting if one is out of range."""
     return tuple(
         MetricLimit(
             option=option.name,
             metric=metric,
             bound=option.parse(settings[option.name]),
-            is_floor=option is _AVAILABILITY,
+            is_minimum=option is _AVAILABILITY,
         )
-        for metric, option in _options(chosen)
+        for metric, option in _options(workload)
         if option.name in settings
     )
 
 
-def _options(chosen: Workload | None) -> Iterator[tuple[str, Option]]:
-    for metric, meaning in {**({} if chosen is None else chosen.measures), **_OF_EVERY_RUN}.items():
+def _options(workload: Workload | None) -> Iterator[tuple[str, Option]]:
+    for metric, description in {
+        **({} if workload is None else workload.measures),
+        **_COMMON_METRICS,
+    }.items():
         option = Option(
             attribute=f"{metric.removesuffix('-max')}-max",
             kind=float,
-            meaning=f"limit on {meaning}",
+            description=f"limit on {description}",
             default="none",
             bounds=(0, NUMBER_MAX),
         )

@@ -15,8 +15,8 @@ from typing import Any, Final
 from hearsay.checker.model import Model
 from hearsay.checker.models.sequences import AppendList
 from hearsay.histories.call import Append, Call, Read
-from hearsay.histories.formats.codecs.containers import Lists
-from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.histories.formats.codecs.containers import ListCodec
+from hearsay.workloads.keyed import KeyState, MixedWorkload
 from hearsay.workloads.shapes import ELEMENTS
 
 
@@ -26,13 +26,13 @@ class ListWorkload(MixedWorkload):
     name = "list"
     model: Model[Any] | None = AppendList()
     answers = {Read: ELEMENTS, Append: None}
-    codec = Lists()
+    codec = ListCodec()
 
     ops_per_key = 100
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         del number
-        return Append(key.name, key.unique)
+        return Append(key.name, key.unique_value)
 
 
 WORKLOAD: Final = ListWorkload()

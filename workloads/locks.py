@@ -33,7 +33,7 @@ from hearsay.histories.call import (
     Ok,
     Release,
 )
-from hearsay.histories.formats.codecs.counters import Locks
+from hearsay.histories.formats.codecs.counters import LockCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
     Completion,
@@ -44,19 +44,19 @@ from hearsay.workloads.generators.base import (
     Step,
     once,
 )
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
-from hearsay.workloads.shapes import Shape, is_single
+from hearsay.workloads.shapes import Shape, is_scalar
 
 TOKEN: Final = Shape(
     "token",
     "the fencing token, if there is one; if the lock is held, answer Failed(...)",
-    is_single,
+    is_scalar,
     may_lack=True,
 )
 
 
-class Due(NamedTuple):
+class PendingRelease(NamedTuple):
     """A pending ``release`` of a lock, which the owner's worker makes at time ``at`` or later."""
 
     at: Nanos
@@ -72,21 +72,21 @@ class LockCalls:
 
     acquire: Generator
     hold: Nanos
-    due: tuple[Due, ...] = ()
+    releases: tuple[PendingRelease, ...] = ()
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
-        for each in self.due:
+        for each in self.releases:
             process = free.get(_owner(each.release) % context.concurrency)
             if process is not None and each.at <= context.now:
-                rest = tuple(other for other in self.due if other is not each)
-                return Invoke(process, each.release), replace(self, due=rest)
-        for each in self.due:
+                rest = tuple(other for other in self.releases if other is not each)
+                return Invoke(process, each.release), replace(self, releases=rest)
+        for each in self.releases:
             free.pop(_owner(each.release) % context.concurrency, None)
         idle = tuple(process for process in context.free if process in free.values())
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
-            later = (each.at for each in self.due if each.at > context.now)
+            later = (each.at for each in self.releases if each.at > context.now)
             step = Pending(min((step.until, *later)))
         return step, replace(self, acquire=acquire)
 
@@ -95,12 +95,12 @@ class LockCalls:
         match completion.call, completion.outcome:
             case Acquire(key=key, owner=owner), (Ok() | Indeterminate()) as outcome:
                 until = Nanos(now + self.hold) if isinstance(outcome, Ok) else now
-                due = (*self.due, Due(until, Release(key, owner)))
-                return replace(self, acquire=self.acquire.update(completion), due=due)
+                due = (*self.releases, PendingRelease(until, Release(key, owner)))
+                return replace(self, acquire=self.acquire.update(completion), releases=due)
             case Acquire(), _:
                 return replace(self, acquire=self.acquire.update(completion))
             case Release() as release, Indeterminate():
-                return replace(self, due=(*self.due, Due(now, release)))
+                return replace(self, releases=(*self.releases, PendingRelease(now, release)))
             case _:
                 return self
 
@@ -116,13 +116,13 @@ class LockWorkload(KeyedWorkload):
     name = "lock"
     model = FencedMutex()
     answers = {Acquire: TOKEN, Release: None}
-    codec = Locks()
+    codec = LockCodec()
     acknowledged_min = 20
 
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del number
         return Acquire(key.name, process)
 

@@ -21,7 +21,7 @@ from typing import Final
 
 from hearsay.checker.by_workload.log import LogChecker
 from hearsay.histories.call import Append, Call, Read, Txn
-from hearsay.histories.formats.codecs.logs import RawLogs
+from hearsay.histories.formats.codecs.logs import LogCodec
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import (
     PENDING,
@@ -37,12 +37,12 @@ from hearsay.workloads.generators.combinators import (
     UntilOk,
 )
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option, with_settings
 from hearsay.workloads.shapes import Shape, is_list
 
 LOG: Final = "log"
-EMPTY: Final = Txn(LOG, (Append(LOG, None),))
+EMPTY_BATCH: Final = Txn(LOG, (Append(LOG, None),))
 
 
 ENTRIES: Final = Shape(
@@ -58,7 +58,7 @@ class Log(Workload):
     name = "log"
     checkers = (LogChecker(),)
     answers = {Read: ENTRIES, Txn: {Append: None}}
-    codec = RawLogs()
+    codec = LogCodec()
     # Entries are numbers, too: only an empty log shows whether a client leaves out the count.
     first_read = Read(LOG)
     acknowledged_min, observed_min, concurrency_min = 50, 5, 2
@@ -72,12 +72,12 @@ class Log(Workload):
     )
 
     def generator(self, rng: random.Random) -> Generator:
-        return LogCalls(self, draws_from(rng))
+        return LogCalls(self, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        sent = max((_last(call) for call in calls if isinstance(call, Txn)), default=0)
+        sent = max((_last_entry_number(call) for call in calls if isinstance(call, Txn)), default=0)
         only_appends = with_settings(self, {"batch-max": 1, "reads-percent": 0, "empty-percent": 0})
-        last = UntilOk(LogCalls(only_appends, Draws(0), sent))
+        last = UntilOk(LogCalls(only_appends, RngState(0), sent))
         # The driver repeats the first call until the cluster has recovered, so it must be a read.
         return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
 
@@ -87,17 +87,17 @@ class LogCalls:
     """Generates endless log reads and appends of numbered entries; ``sent`` is the last number."""
 
     workload: Log
-    draws: Draws
+    draws: RngState
     sent: int = 0
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = draw(self.draws)
+        number, draws = next_random(self.draws)
         if number % 100 < self.workload.reads_percent:
             return Invoke(context.free[0], Read(LOG)), LogCalls(self.workload, draws, self.sent)
         if (number >> 16) % 100 < self.workload.empty_percent:
-            return Invoke(context.free[0], EMPTY), LogCalls(self.workload, draws, self.sent)
+            return Invoke(context.free[0], EMPTY_BATCH), LogCalls(self.workload, draws, self.sent)
         last = self.sent + 1 + (number >> 32) % self.workload.batch_max
         batch = tuple(Append(LOG, entry) for entry in range(self.sent + 1, last + 1))
         return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.workload, draws, last)
@@ -106,7 +106,7 @@ class LogCalls:
         return self
 
 
-def _last(batch: Txn) -> int:
+def _last_entry_number(batch: Txn) -> int:
     """Return the number that the last entry of ``batch`` holds, or 0 if that entry is empty."""
     step = batch.micro[-1]
     assert isinstance(step, Append), "a batch of log entries must contain only appends"

@@ -19,13 +19,13 @@ from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.orders import LongForkChecker
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
-_TURN: Final = 6
+_CYCLE_LENGTH: Final = 6
 """The length of the cycle of calls on a group of registers: two writes, then four reads."""
 
 
@@ -43,7 +43,7 @@ class LongFork(KeyedWorkload):
     name = "long-fork"
     checkers: Sequence[Checker] = (LongForkChecker(),)
     answers = {Txn: {Read: VALUE, Write: None}}
-    codec: Codec = REGISTERS
+    codec: Codec = REGISTER_TXNS
 
     keys_active: int = option(3, "number of keys (groups of registers) in use at one time", least=1)
     ops_per_key: int = option(
@@ -53,15 +53,15 @@ class LongFork(KeyedWorkload):
         10, "number of registers in a group; each read covers a whole group", least=2
     )
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         """Return the next call on the group of registers whose names begin with ``key.name``.
 
         The calls form a cycle: two writes, each to a new register, then four reads of the group.
         Once every register has been written, all calls are reads.
         """
         del process, number
-        turn, at = divmod(key.calls, _TURN)
-        register = 2 * turn + at
+        cycle, at = divmod(key.calls, _CYCLE_LENGTH)
+        register = 2 * cycle + at
         if at < 2 and register < self.registers:
             return Txn(key.name, (Write(_register(key.name, register), 1),))
         return _snapshot(key.name, self.registers)

@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.call import Call, MicroOp, Read, Txn, Write
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 from hearsay.workloads.transactional import STORE, read_written
@@ -32,7 +32,7 @@ class Mini(Workload):
     name = "mini"
     checkers = (TransactionChecker("wr"),)
     answers = {Txn: {Read: VALUE, Write: None}}
-    codec = REGISTERS
+    codec = REGISTER_TXNS
     acknowledged_min, concurrency_min = 50, 2
 
     keys_active: int = option(5, "number of keys in use at one time", least=2, most=1000)
@@ -43,7 +43,7 @@ class Mini(Workload):
 
     def generator(self, rng: random.Random) -> Generator:
         keys = tuple((number, 0) for number in range(self.keys_active))
-        return MiniCalls(self, keys, draws_from(rng))
+        return MiniCalls(self, keys, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_written(calls)
@@ -58,21 +58,21 @@ class MiniCalls:
 
     workload: Mini
     keys: tuple[tuple[int, int], ...]
-    draws: Draws
+    draws: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         keys = list(self.keys)
-        number, draws = draw(self.draws)
+        number, draws = next_random(self.draws)
         first = number % len(keys)
         other = (first + 1 + (number >> 16) % (len(keys) - 1)) % len(keys)
-        reads: list[Micro] = []
-        writes: list[Micro] = []
+        reads: list[MicroOp] = []
+        writes: list[MicroOp] = []
         for at in (first, other) if (number >> 32) % 2 else (first,):
             key, written = keys[at]
             reads.append(Read(f"k{key}"))
-            chance, draws = draw(draws)
+            chance, draws = next_random(draws)
             if chance % 100 < self.workload.writes_percent:
                 writes.append(Write(f"k{key}", written + 1))
                 full = written + 1 == self.workload.writes_per_key

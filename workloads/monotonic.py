@@ -16,9 +16,9 @@ from typing import Final
 
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.histories.call import Call, Increment, Read
-from hearsay.histories.formats.codecs.counters import Counters
+from hearsay.histories.formats.codecs.counters import CounterCodec
 from hearsay.workloads.counter import SUM
-from hearsay.workloads.keyed import Key, MixedWorkload
+from hearsay.workloads.keyed import KeyState, MixedWorkload
 from hearsay.workloads.shapes import VALUE
 
 
@@ -28,11 +28,11 @@ class Monotonic(MixedWorkload):
     name = "monotonic"
     checkers = (MonotonicChecker(),)
     answers = {Read: VALUE, Increment: SUM}
-    codec = Counters()
+    codec = CounterCodec()
 
     reads_percent = 60
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         del number
         return Increment(key.name, 1)
 

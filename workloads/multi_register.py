@@ -15,10 +15,10 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.models.store import MultiRegister
-from hearsay.histories.call import Call, Micro, Read, Txn, Write
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.call import Call, MicroOp, Read, Txn, Write
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
@@ -33,7 +33,7 @@ class MultiRegisterWorkload(KeyedWorkload):
     name = "multi-register"
     model = MultiRegister()
     answers = {Txn: {Read: VALUE, Write: None}}
-    codec = REGISTERS
+    codec = REGISTER_TXNS
 
     ops_per_key: int = option(
         60, "number of calls on a key (a group of registers) before a new key is used", least=1
@@ -46,21 +46,21 @@ class MultiRegisterWorkload(KeyedWorkload):
     )
     reads_percent: int = option(50, "percentage of transactions that only read", most=100)
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         """Return a transaction that reads a whole group of registers, or reads and writes some."""
         del process
         names = [_register(key.name, at) for at in range(self.registers)]
         kind, rest = number % 100, number // 100
         if kind < self.reads_percent:
             return Txn(key.name, tuple(map(Read, names)))
-        steps: list[Micro] = []
+        steps: list[MicroOp] = []
         for at, name in enumerate(names):
             what = rest >> 2 * at & 3
             # One register is always used, so that no transaction is empty.
-            if what == 1 or (what == 0 and at == key.unique % len(names)):
+            if what == 1 or (what == 0 and at == key.unique_value % len(names)):
                 steps.append(Read(name))
             elif what != 0:
-                steps.append(Write(name, key.unique))
+                steps.append(Write(name, key.unique_value))
         return Txn(key.name, tuple(steps))
 
 

@@ -19,8 +19,8 @@ from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, cast, get_
 
 import msgspec
 
-from hearsay.base.durations import nanoseconds_in
-from hearsay.base.spelling import choose_from, did_you_mean, not_one_of
+from hearsay.base.durations import parse_nanos
+from hearsay.base.spelling import did_you_mean, not_one_of, suggest_choices
 from hearsay.workloads.errors import BadSetting
 
 Setting: TypeAlias = int | str
@@ -32,7 +32,14 @@ NUMBER_MAX: Final = 1_000_000
 """The largest number that ``option`` allows by default: some options determine memory use."""
 
 _UNITS: Final = ((r"[_ ]ms\b|milliseconds", 10**6), (r"_s\b|seconds", 10**9))
-_TRUTHS: Final = {"yes": True, "on": True, "true": True, "no": False, "off": False, "false": False}
+_BOOLEANS: Final = {
+    "yes": True,
+    "on": True,
+    "true": True,
+    "no": False,
+    "off": False,
+    "false": False,
+}
 
 
 def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) -> T:
@@ -54,7 +61,7 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
         most: The largest value, if it is a number.
     """
     declaration = _Declaration(cast("Any", default))
-    declaration.meaning = meaning
+    declaration.description = meaning
     declaration.bounds = (least, most)
     return cast("T", declaration)
 
@@ -63,7 +70,7 @@ class _Declaration(staticmethod):  # type: ignore[type-arg]
     """Reads as its default.  ``staticmethod`` does that in C: generators read options often."""
 
     # They are no arguments, because since Python 3.15 ``staticmethod.__new__`` takes only one.
-    meaning: str
+    description: str
     bounds: tuple[int, int]
 
 
@@ -74,14 +81,14 @@ class Option:
     Attributes:
         attribute: The name of the attribute that holds it.
         kind: Its declared type.
-        meaning: A short description, or "".
+        description: A short description, or "".
         default: Its value if nobody sets one, as one would type it.
         bounds: The smallest and the largest value, if it is a number that has a range.
     """
 
     attribute: str
     kind: Any
-    meaning: str = ""
+    description: str = ""
     default: Setting = ""
     bounds: tuple[int, int] | None = None
 
@@ -91,7 +98,7 @@ class Option:
         return self.attribute.replace("_", "-")
 
     @property
-    def words(self) -> tuple[str, ...]:
+    def choices(self) -> tuple[str, ...]:
         """Return the possible values, if the type lists them."""
         if isinstance(self.kind, type) and issubclass(self.kind, Enum):
             return tuple(str(member.value) for member in self.kind)
@@ -103,17 +110,21 @@ class Option:
         if self.bounds is not None:
             return "{} to {}".format(*self.bounds)
         is_class = isinstance(self.kind, type)
-        return ", ".join(self.words) or (self.kind.__name__ if is_class else str(self.kind))
+        return ", ".join(self.choices) or (self.kind.__name__ if is_class else str(self.kind))
 
     def parse(self, setting: Setting) -> Any:
         """Return ``setting`` as a value of the option's type.  Raises BadSetting if it is none."""
         text = str(setting)
-        known = _TRUTHS.get(text.lower(), text) if self.kind is bool else self._in_unit(text)
+        normalized = (
+            _BOOLEANS.get(text.lower(), text) if self.kind is bool else self._convert_duration(text)
+        )
         try:
-            value = msgspec.convert(known, self.kind, strict=False, dec_hook=lambda to, it: to(it))
+            value = msgspec.convert(
+                normalized, self.kind, strict=False, dec_hook=lambda to, it: to(it)
+            )
         except (msgspec.ValidationError, ValueError, TypeError) as error:
-            if self.words:
-                raise BadSetting(self.name, not_one_of(text, self.words)) from error
+            if self.choices:
+                raise BadSetting(self.name, not_one_of(text, self.choices)) from error
             wanted = f"of the type {self.range}"
             if self.bounds is not None:
                 wanted = "a whole number" if self.kind is int else "a number"
@@ -122,12 +133,12 @@ class Option:
             raise BadSetting(self.name, f"{value} is not in the range {self.range}")
         return value
 
-    def _in_unit(self, text: str) -> str | float:
+    def _convert_duration(self, text: str) -> str | float:
         """Convert a duration, "2s", to a number, if the option's name or meaning has a unit."""
-        if self.kind in (int, float) and (time := nanoseconds_in(text)) is not None:
-            for words, (pattern, size) in product((self.attribute, self.meaning), _UNITS):
-                if re.search(pattern, words):
-                    return float(time / size)
+        if self.kind in (int, float) and (time_ns := parse_nanos(text)) is not None:
+            for label, (pattern, unit_ns) in product((self.attribute, self.description), _UNITS):
+                if re.search(pattern, label):
+                    return float(time_ns / unit_ns)
         return text
 
 
@@ -141,14 +152,14 @@ def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
     """
     return tuple(
         replace(one, default=_as_setting(getattr(owner, one.attribute)))
-        for one in declared_by(owner, base)
+        for one in declared_options(owner, base)
     )
 
 
-def declared_by(owner: object, base: type = object) -> list[Option]:
+def declared_options(owner: object, base: type = object) -> list[Option]:
     """Return the options of ``owner`` without their defaults, which is much faster."""
     kind: Any = type(owner)
-    return [one for one in _declared(kind, base) if hasattr(owner, one.attribute)]
+    return [one for one in _class_options(kind, base) if hasattr(owner, one.attribute)]
 
 
 def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object) -> T:
@@ -160,14 +171,14 @@ def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object
     if not settings:
         return owner
     changed = copy.copy(owner)
-    for one in declared_by(owner, base):
+    for one in declared_options(owner, base):
         for name in sorted(settings.keys() & {one.name, one.attribute}):
             # The owner may be a frozen dataclass.
             object.__setattr__(changed, one.attribute, one.parse(settings[name]))
     return changed
 
 
-def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dict[str, Setting]:
+def parse_settings(texts: Iterable[str], known: Iterable[Option], what: str) -> dict[str, Setting]:
     """Parse ``texts`` such as "keys-active=3"; ``what`` names the workload in error messages.
 
     Raises:
@@ -182,8 +193,8 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
         if not equals:
             raise BadSetting(typed, "has no value; write NAME=VALUE")
         if name not in by_name:
-            there = list_options(typed, what, by_name)
-            raise BadSetting(typed, f"unknown option; {there} (--set sets those of the system)")
+            hint = suggest_options(typed, what, by_name)
+            raise BadSetting(typed, f"unknown option; {hint} (--set sets those of the system)")
         if name in settings:
             raise BadSetting(typed, "is given twice; give it once")
         parsed = by_name[name].parse(value)
@@ -192,7 +203,7 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
 
 
 @cache
-def _declared(kind: type, base: type) -> tuple[Option, ...]:
+def _class_options(kind: type, base: type) -> tuple[Option, ...]:
     found: dict[str, Option] = {}
     for ancestor in reversed(kind.__mro__):
         for name, annotation in inspect.get_annotations(ancestor).items():
@@ -202,18 +213,20 @@ def _declared(kind: type, base: type) -> tuple[Option, ...]:
             if get_origin(declared) is ClassVar:
                 continue
             found[name] = replace(found.get(name, Option(attribute=name, kind=None)), kind=declared)
-            if isinstance(more := vars(ancestor).get(name), _Declaration):
-                bounds = more.bounds if declared in (int, float) else None
-                found[name] = replace(found[name], meaning=more.meaning, bounds=bounds)
+            if isinstance(declaration := vars(ancestor).get(name), _Declaration):
+                bounds = declaration.bounds if declared in (int, float) else None
+                found[name] = replace(
+                    found[name], description=declaration.description, bounds=bounds
+                )
     return tuple(found.values())
 
 
 def _resolve(ancestor: type, name: str, annotation: object) -> Any:
     """Return the type of one attribute; those of others may name what is not imported."""
-    alone = type("Alone", (), {"__annotations__": {name: annotation}})
-    alone.__module__ = ancestor.__module__
+    holder = type("Alone", (), {"__annotations__": {name: annotation}})
+    holder.__module__ = ancestor.__module__
     try:
-        return typing.get_type_hints(alone)[name]
+        return typing.get_type_hints(holder)[name]
     except (NameError, TypeError, SyntaxError) as error:
         problem = f"a type annotation of {ancestor.__name__} is wrong: {error}"
         raise BadSetting(name, problem) from error
@@ -225,8 +238,8 @@ def _as_setting(value: object) -> Setting:
     return value if type(value) is int else str(value.value if isinstance(value, Enum) else value)
 
 
-def list_options(typed: str, owner: str, known: Collection[str]) -> str:
+def suggest_options(typed: str, owner: str, known: Collection[str]) -> str:
     """Return the advice for an option that ``owner`` lacks: a close name, then all its options."""
     if did_you_mean(typed, known):
-        return choose_from(typed, known)
+        return suggest_choices(typed, known)
     return f"{owner} has {', '.join(known) or 'none'}"

@@ -17,7 +17,7 @@ from hearsay.workloads.options import Setting
 
 
 @dataclass(frozen=True, slots=True)
-class PeerTest:
+class WorkloadAlias:
     """One of the tests that Jepsen, Elle or Maelstrom offers, expressed as a workload of ours.
 
     Attributes:
@@ -58,25 +58,25 @@ _TXN: Final[Mapping[str, Setting]] = {
     "writes-per-key": 16,
 }
 
-PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
+WORKLOAD_ALIASES: Final[Mapping[str, WorkloadAlias]] = MappingProxyType(
     {
         # Jepsen's and Elle's
-        "set": PeerTest("set", {**_EVENTUAL, "duplicates": "allowed"}),
-        "set-full": PeerTest("set-full", _EVENTUAL),
-        "counter": PeerTest("counter", _EVENTUAL),
-        "bank": PeerTest("bank", {"funds": "given"}),
-        "total-queue": PeerTest("total-queue", {"duplicates": "allowed"}),
-        "causal": PeerTest("causal", initial=0),
-        "list-append": PeerTest("append"),
-        "rw-register": PeerTest("wr", {"history": "partial"}),
-        "linearizable-register": PeerTest("cas-register"),
+        "set": WorkloadAlias("set", {**_EVENTUAL, "duplicates": "allowed"}),
+        "set-full": WorkloadAlias("set-full", _EVENTUAL),
+        "counter": WorkloadAlias("counter", _EVENTUAL),
+        "bank": WorkloadAlias("bank", {"funds": "given"}),
+        "total-queue": WorkloadAlias("total-queue", {"duplicates": "allowed"}),
+        "causal": WorkloadAlias("causal", initial=0),
+        "list-append": WorkloadAlias("append"),
+        "rw-register": WorkloadAlias("wr", {"history": "partial"}),
+        "linearizable-register": WorkloadAlias("cas-register"),
         # Maelstrom's
-        "lin-kv": PeerTest("cas-register", _LIN_KV),
-        "g-set": PeerTest("set-full", _ONE_OBJECT),
-        "g-counter": PeerTest("counter", _G_COUNTER),
-        "pn-counter": PeerTest("counter", _PN_COUNTER),
-        "txn-list-append": PeerTest("append", _TXN),
-        "txn-rw-register": PeerTest("wr", _TXN),
+        "lin-kv": WorkloadAlias("cas-register", _LIN_KV),
+        "g-set": WorkloadAlias("set-full", _ONE_OBJECT),
+        "g-counter": WorkloadAlias("counter", _G_COUNTER),
+        "pn-counter": WorkloadAlias("counter", _PN_COUNTER),
+        "txn-list-append": WorkloadAlias("append", _TXN),
+        "txn-rw-register": WorkloadAlias("wr", _TXN),
     }
 )
 """Maps the name of another tool's test to our equivalent workload and its options.
@@ -86,7 +86,7 @@ our workload with the options given here; for one of our own, these options are 
 """
 
 
-def meant_by(name: str, *, is_foreign: bool) -> PeerTest:
+def resolve_alias(name: str, *, is_foreign: bool) -> WorkloadAlias:
     """Return the workload and settings that the test name ``name`` stands for.
 
     Args:
@@ -95,6 +95,6 @@ def meant_by(name: str, *, is_foreign: bool) -> PeerTest:
         is_foreign: True if another tool wrote the history. A name that both use, such as "set",
             then means that tool's test instead of our workload.
     """
-    peer = PEERS.get(name)
-    is_only_foreign = peer is not None and peer.workload != name
-    return peer if peer is not None and (is_foreign or is_only_foreign) else PeerTest(name)
+    alias = WORKLOAD_ALIASES.get(name)
+    is_only_foreign = alias is not None and alias.workload != name
+    return alias if alias is not None and (is_foreign or is_only_foreign) else WorkloadAlias(name)

@@ -23,7 +23,7 @@ from hearsay.histories.call import (
     Enqueue,
     Ok,
 )
-from hearsay.histories.formats.codecs.containers import Queues
+from hearsay.histories.formats.codecs.containers import QueueCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
@@ -35,14 +35,14 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.final_reads import sample_order
-from hearsay.workloads.keyed import Key, KeyedWorkload, keys_of
+from hearsay.workloads.keyed import KeyedWorkload, KeyState, keys_of
 from hearsay.workloads.options import option
-from hearsay.workloads.shapes import Shape, is_single
+from hearsay.workloads.shapes import Shape, is_scalar
 
-TAKEN: Final = Shape(
+DEQUEUED: Final = Shape(
     "element",
     "the element that was taken; no value if the queue was empty",
-    lambda element: element is not None and is_single(element),
+    lambda element: element is not None and is_scalar(element),
     may_lack=True,
 )
 
@@ -71,18 +71,18 @@ class QueueWorkload(KeyedWorkload):
 
     name = "queue"
     model: Model[Any] | None = Queue()
-    answers = {Enqueue: None, Dequeue: TAKEN}
-    codec = Queues()
+    answers = {Enqueue: None, Dequeue: DEQUEUED}
+    codec = QueueCodec()
 
     ops_per_key = 100
     dequeues_percent: int = option(40, "percentage of dequeues", most=100)
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         """Return a dequeue, or an enqueue of a new element."""
         del process
         if number % 100 < self.dequeues_percent:
             return Dequeue(key.name)
-        return Enqueue(key.name, key.unique)
+        return Enqueue(key.name, key.unique_value)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         return Drain(sample_order(keys_of(calls)))

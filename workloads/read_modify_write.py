@@ -25,54 +25,54 @@ from hearsay.histories.call import (
     Scalar,
     Value,
 )
-from hearsay.histories.formats.codecs.registers import Registers
+from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.keyed import Key, KeyedWorkload
+from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
-from hearsay.workloads.register import FOUND
+from hearsay.workloads.register import PREVIOUS_VALUE
 from hearsay.workloads.shapes import VALUE
 
 
 @dataclass(frozen=True, slots=True)
-class Loops:
+class CasLoops:
     """Generates read-modify-write loops: a read, then compare-and-sets until one succeeds.
 
     Attributes:
-        begin: The generator of the reads.
-        seen: A (process, key, value seen) for each loop whose next call is a compare-and-set.
+        reads: The generator of the reads.
+        pending: A (process, key, value seen) for each loop whose next call is a compare-and-set.
         swaps: The number of compare-and-sets so far. The n-th one writes the value n.
     """
 
-    begin: Generator
-    seen: tuple[tuple[ProcessId, str, Scalar], ...] = ()
+    reads: Generator
+    pending: tuple[tuple[ProcessId, str, Scalar], ...] = ()
     swaps: int = 0
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
-        for at, (reader, key, value) in enumerate(self.seen):
+        for at, (reader, key, value) in enumerate(self.pending):
             # If the process that read has been replaced, its successor continues the loop.
             process = free.get(reader % context.concurrency)
             if process is not None:
-                rest = (*self.seen[:at], *self.seen[at + 1 :])
+                rest = (*self.pending[:at], *self.pending[at + 1 :])
                 swap = CompareAndSet(key, value, self.swaps + 1)
-                return Invoke(process, swap), Loops(self.begin, rest, self.swaps + 1)
-        step, begin = self.begin.next(context)
-        return step, replace(self, begin=begin)
+                return Invoke(process, swap), CasLoops(self.reads, rest, self.swaps + 1)
+        step, reads = self.reads.next(context)
+        return step, replace(self, reads=reads)
 
     def update(self, completion: Completion) -> Generator:
         call, outcome = completion.call, completion.outcome
-        begin = self.begin.update(completion) if isinstance(call, Read) else self.begin
-        seen = self.seen
+        reads = self.reads.update(completion) if isinstance(call, Read) else self.reads
+        pending = self.pending
         if isinstance(outcome, Ok) and not _is_done(call, outcome.values[0]):
-            held = outcome.values[0]
-            assert not isinstance(held, tuple), "a register returned a list, not a single value"
-            seen = (*seen, (completion.process, call.key, held))
-        return Loops(begin, seen, self.swaps)
+            current = outcome.values[0]
+            assert not isinstance(current, tuple), "a register returned a list, not a single value"
+            pending = (*pending, (completion.process, call.key, current))
+        return CasLoops(reads, pending, self.swaps)
 
 
-def _is_done(call: Call, held: Value) -> bool:
-    return isinstance(call, CompareAndSet) and call.expected == held
+def _is_done(call: Call, current: Value) -> bool:
+    return isinstance(call, CompareAndSet) and call.expected == current
 
 
 class ReadModifyWrite(KeyedWorkload):
@@ -80,20 +80,20 @@ class ReadModifyWrite(KeyedWorkload):
 
     name = "read-modify-write"
     model = CasRegister()
-    answers = {Read: VALUE, CompareAndSet: FOUND}
-    codec = Registers()
+    answers = {Read: VALUE, CompareAndSet: PREVIOUS_VALUE}
+    codec = RegisterCodec()
 
     keys_active: int = option(2, "number of registers in use at one time", least=1)
     ops_per_key: int = option(
         60, "number of read-modify-write rounds before a new register is used", least=1
     )
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process, number
         return Read(key.name)
 
     def generator(self, rng: random.Random) -> Generator:
-        return Loops(super().generator(rng))
+        return CasLoops(super().generator(rng))
 
 
 WORKLOAD: Final = ReadModifyWrite()

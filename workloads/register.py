@@ -17,18 +17,18 @@ from typing import Final
 
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Read, Write
-from hearsay.histories.formats.codecs.registers import Registers
+from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.workloads.keyed import (
-    Key,
+    KeyState,
     MixedWorkload,
 )
 from hearsay.workloads.options import option
-from hearsay.workloads.shapes import VALUE, Shape, is_single
+from hearsay.workloads.shapes import VALUE, Shape, is_scalar
 
-FOUND: Final = Shape(
+PREVIOUS_VALUE: Final = Shape(
     "value",
     "the value that the key held before, whether it was replaced or not",
-    lambda value: is_single(value) and not isinstance(value, bool),
+    lambda value: is_scalar(value) and not isinstance(value, bool),
 )
 
 DELETES_PERCENT: Final = 20
@@ -40,8 +40,8 @@ class Register(MixedWorkload):
 
     name = "register"
     model = CasRegister()
-    answers = {Read: VALUE, Write: None, CompareAndSet: FOUND}
-    codec = Registers()
+    answers = {Read: VALUE, Write: None, CompareAndSet: PREVIOUS_VALUE}
+    codec = RegisterCodec()
 
     writes_percent: int = option(
         50, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
@@ -50,13 +50,13 @@ class Register(MixedWorkload):
         0, "percentage of plain writes that delete the key, as Write(key, None)", most=100
     )
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         changes_percent = 100 - self.reads_percent
         if (number % 100 - self.reads_percent) * 100 < changes_percent * self.writes_percent:
             deletes = number // 10**7 % 100 < self.deletes_percent
-            return Write(key.name, None if deletes else key.unique)
+            return Write(key.name, None if deletes else key.unique_value)
         expected = key.observed if number // 100 % 3 else None
-        return CompareAndSet(key.name, expected, key.unique)
+        return CompareAndSet(key.name, expected, key.unique_value)
 
 
 WORKLOAD: Final = Register()

@@ -18,17 +18,17 @@ from typing import Final
 
 from hearsay.checker.by_workload.orders import SequentialChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
-from hearsay.histories.formats.codecs.orders import Subkeys
+from hearsay.histories.formats.codecs.orders import SubkeyCodec
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
 
 @dataclass(frozen=True, slots=True)
-class Trail:
+class GroupProgress:
     """A worker's progress in a group of registers; ``written`` counts its acknowledged writes."""
 
     group: int
@@ -36,34 +36,34 @@ class Trail:
 
 
 @dataclass(frozen=True, slots=True)
-class Trails:
+class SequentialCalls:
     """Generates endless calls: workers write groups of registers in order, and read recent groups.
 
-    ``trails`` pairs each worker with its progress in the group that it is writing. ``groups``
+    ``by_worker`` pairs each worker with its progress in the group that it is writing. ``groups``
     counts the groups begun so far.
     """
 
     workload: Sequential
-    draws: Draws
-    trails: tuple[tuple[int, Trail], ...] = ()
+    draws: RngState
+    by_worker: tuple[tuple[int, GroupProgress], ...] = ()
     groups: int = 0
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         process = context.free[0]
-        number, draws = draw(self.draws)
+        number, draws = next_random(self.draws)
         after = replace(self, draws=draws)
         if self.groups and number % 100 < self.workload.reads_percent:
             latest = self.groups - 1 - (number >> 32) % min(self.groups, 2 * context.concurrency)
-            return Invoke(process, _reversed(latest, self.workload.registers)), after
-        trails = dict(self.trails)
-        trail = trails.get(process % context.concurrency)
-        if trail is None:
-            trail = Trail(self.groups)
-            trails[process % context.concurrency] = trail
-            after = replace(after, trails=tuple(trails.items()), groups=self.groups + 1)
-        return Invoke(process, Write(_register(trail.group, trail.written), 1)), after
+            return Invoke(process, _reverse_read(latest, self.workload.registers)), after
+        by_worker = dict(self.by_worker)
+        progress = by_worker.get(process % context.concurrency)
+        if progress is None:
+            progress = GroupProgress(self.groups)
+            by_worker[process % context.concurrency] = progress
+            after = replace(after, by_worker=tuple(by_worker.items()), groups=self.groups + 1)
+        return Invoke(process, Write(_register(progress.group, progress.written), 1)), after
 
     def update(self, completion: Completion) -> Generator:
         """Record a worker's progress when one of its writes completes.
@@ -74,13 +74,13 @@ class Trails:
         """
         if not isinstance(completion.call, Write):
             return self
-        trails: list[tuple[int, Trail]] = []
-        for worker, trail in self.trails:
-            if completion.call.key != _register(trail.group, trail.written):
-                trails.append((worker, trail))
-            elif completion.outcome == Ok() and trail.written + 1 < self.workload.registers:
-                trails.append((worker, replace(trail, written=trail.written + 1)))
-        return replace(self, trails=tuple(trails))
+        by_worker: list[tuple[int, GroupProgress]] = []
+        for worker, progress in self.by_worker:
+            if completion.call.key != _register(progress.group, progress.written):
+                by_worker.append((worker, progress))
+            elif completion.outcome == Ok() and progress.written + 1 < self.workload.registers:
+                by_worker.append((worker, replace(progress, written=progress.written + 1)))
+        return replace(self, by_worker=tuple(by_worker))
 
 
 def _register(group: int, at: int) -> str:
@@ -91,7 +91,7 @@ def _group(register: str) -> int:
     return int(register[1:].partition(".")[0])
 
 
-def _reversed(group: int, registers: int) -> Txn:
+def _reverse_read(group: int, registers: int) -> Txn:
     return Txn("", tuple(Read(_register(group, at)) for at in reversed(range(registers))))
 
 
@@ -101,7 +101,7 @@ class Sequential(Workload):
     name = "sequential"
     checkers = (SequentialChecker(),)
     answers = {Write: None, Txn: {Read: VALUE}}
-    codec = Subkeys()
+    codec = SubkeyCodec()
     acknowledged_min, concurrency_min = 50, 2
 
     registers: int = option(
@@ -112,11 +112,11 @@ class Sequential(Workload):
     )
 
     def generator(self, rng: random.Random) -> Generator:
-        return Trails(self, draws_from(rng))
+        return SequentialCalls(self, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         groups = {_group(call.key) for call in calls if isinstance(call, Write)}
-        return read_all(_reversed(group, self.registers) for group in sorted(groups)[::-1])
+        return read_all(_reverse_read(group, self.registers) for group in sorted(groups)[::-1])
 
 
 WORKLOAD: Final = Sequential()

@@ -20,11 +20,11 @@ from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.model import Model
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.histories.call import Add, Call, Read
-from hearsay.histories.formats.codecs.containers import Sets
+from hearsay.histories.formats.codecs.containers import SetCodec
 from hearsay.workloads.keyed import (
     ConvergentWorkload,
     Duplicates,
-    Key,
+    KeyState,
 )
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import ELEMENTS
@@ -35,7 +35,7 @@ class SetWorkload(ConvergentWorkload):
 
     name = "set"
     answers = {Read: ELEMENTS, Add: None}
-    codec = Sets()
+    codec = SetCodec()
 
     ops_per_key = 100
     duplicates: Duplicates = option(
@@ -43,20 +43,20 @@ class SetWorkload(ConvergentWorkload):
     )
 
     @property
-    def may_repeat(self) -> bool:
+    def allow_duplicates(self) -> bool:
         return self.duplicates is Duplicates.ALLOWED
 
     @property
     def model(self) -> Model[Any] | None:
-        return None if self.converges else RepeatingSet() if self.may_repeat else SetModel()
+        return None if self.is_eventual else RepeatingSet() if self.allow_duplicates else SetModel()
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        return (SetChecker(may_repeat=self.may_repeat),) if self.converges else ()
+        return (SetChecker(allow_duplicates=self.allow_duplicates),) if self.is_eventual else ()
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         del number
-        return Add(key.name, key.unique)
+        return Add(key.name, key.unique_value)
 
 
 WORKLOAD: Final = SetWorkload()

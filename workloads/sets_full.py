@@ -17,7 +17,7 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.by_workload.stable_latency import MEASURES, stable_latencies
+from hearsay.checker.by_workload.stable_latency import METRIC_DESCRIPTIONS, stable_latencies
 from hearsay.checker.metrics import Metric
 from hearsay.histories.history import History
 from hearsay.workloads.sets import SetWorkload
@@ -28,7 +28,7 @@ class SetFull(SetWorkload):
 
     name = "set-full"
     model = None
-    measures = MEASURES
+    measures = METRIC_DESCRIPTIONS
 
     keys_active, ops_per_key, concurrency_per_key_max = 2, 400, 1000
 
@@ -36,9 +36,9 @@ class SetFull(SetWorkload):
     def checkers(self) -> Sequence[Checker]:
         return (
             SetFullChecker(
-                linearizable=not self.converges,
-                may_repeat=self.may_repeat,
-                was_quiet=self.quiet_ms > 0,
+                linearizable=not self.is_eventual,
+                allow_duplicates=self.allow_duplicates,
+                quiesced=self.quiet_ms > 0,
             ),
         )
 

@@ -13,8 +13,17 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from hearsay.histories.call import UNTOLD, Call, Ok, Read, StockCall, Txn, answers_with, fields_of
-from hearsay.histories.values import unwrap
+from hearsay.histories.call import (
+    UNREPORTED,
+    Call,
+    Ok,
+    Read,
+    StockCall,
+    Txn,
+    fields_of,
+    is_valid_answer_count,
+)
+from hearsay.histories.values import unpack_answers
 
 Answers: TypeAlias = Mapping[type[Call], Any]
 """Maps each class of calls to a ``Shape``, a type, or ``None`` for ``Ok()``.
@@ -45,18 +54,18 @@ class Shape:
     may_lack: bool = False
 
 
-def is_single(value: object) -> bool:
+def is_scalar(value: object) -> bool:
     """Return whether ``value`` is a number, a text or ``None``: no collection, and no bytes."""
     return value is None or isinstance(value, (int, float, str))
 
 
 def is_list(value: object) -> bool:
     """Return whether ``value`` is a list of single values, or ``None`` for an absent one."""
-    return value is None or (isinstance(value, tuple) and all(map(is_single, value)))
+    return value is None or (isinstance(value, tuple) and all(map(is_scalar, value)))
 
 
 ANY: Final = Shape("answer", "what the model or the checkers expect", lambda _: True, may_lack=True)
-VALUE: Final = Shape("value", "the value, or None if the key is absent", is_single)
+VALUE: Final = Shape("value", "the value, or None if the key is absent", is_scalar)
 ELEMENTS: Final = Shape(
     "[element, ...]",
     "all elements; [] or None if there are none",
@@ -114,7 +123,7 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
 class SentValue(Enum):
     """What calls have stored; it tells which lists can be answers if no shape is declared."""
 
-    SINGLE = auto()
+    SCALAR = auto()
     """A single value, as the whole content of an object."""
     ELEMENT = auto()
     """A single value, as an element of a collection."""
@@ -122,7 +131,7 @@ class SentValue(Enum):
     """A list, or ``None`` as an element."""
 
 
-def sent_by(call: Call) -> Iterator[SentValue]:
+def sent_value_kinds(call: Call) -> Iterator[SentValue]:
     """Yield what ``call`` stores."""
     for step in call.micro if isinstance(call, Txn) else (call,):
         for name, value in fields_of(step).items():
@@ -131,23 +140,29 @@ def sent_by(call: Call) -> Iterator[SentValue]:
             elif name == "element":
                 yield SentValue.ELEMENT
             elif name in {"value", "replacement", "by", "amount"}:
-                yield SentValue.SINGLE
+                yield SentValue.SCALAR
 
 
-def meant_by(shapes: Answers, call: Call, outcome: Ok, sent: Container[SentValue]) -> Ok | None:
+def intended_answer(
+    shapes: Answers, call: Call, outcome: Ok, sent: Container[SentValue]
+) -> Ok | None:
     """Return ``Ok(5)`` for the frozen ``Ok((5,))`` if a list cannot be the answer to ``call``."""
-    if (meant := unwrap(call, outcome)) is None:
+    if (unwrapped := unpack_answers(call, outcome)) is None:
         return None
     if type(call) in shapes:
-        fits = answers_with(call, 1) and has_shape(shapes, call, outcome.values)
-        return meant if not fits and has_shape(shapes, call, meant.values) else None
-    if not answers_with(call, 1):
-        return meant
-    if not isinstance(call, StockCall) or SentValue.OTHER in sent or meant.values == UNTOLD:
+        fits = is_valid_answer_count(call, 1) and has_shape(shapes, call, outcome.values)
+        return unwrapped if not fits and has_shape(shapes, call, unwrapped.values) else None
+    if not is_valid_answer_count(call, 1):
+        return unwrapped
+    if not isinstance(call, StockCall) or SentValue.OTHER in sent or unwrapped.values == UNREPORTED:
         return None
-    if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SINGLE not in sent):
-        return meant if meant.values[0] is None or isinstance(meant.values[0], tuple) else None
-    return meant
+    if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SCALAR not in sent):
+        return (
+            unwrapped
+            if unwrapped.values[0] is None or isinstance(unwrapped.values[0], tuple)
+            else None
+        )
+    return unwrapped
 
 
 def describe_shape(shapes: Answers, call: Call) -> str:
@@ -161,20 +176,20 @@ def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:
     """Yield each call, as "Read(key)", with the shape of its answer; steps are indented."""
     for kind, shape in shapes.items():
         if not isinstance(shape, Mapping):
-            yield signature_of(kind), _describe(shape, "Ok({})", "Ok()")
+            yield call_signature(kind), _describe(shape, "Ok({})", "Ok()")
             continue
-        yield signature_of(kind), "Ok(...) with the values of the steps in micro, in order:"
+        yield call_signature(kind), "Ok(...) with the values of the steps in micro, in order:"
         for step, part in shape.items():
-            yield f"  {signature_of(step)}", f"  {_describe(part, '{}', 'no value')}"
+            yield f"  {call_signature(step)}", f"  {_describe(part, '{}', 'no value')}"
 
 
-def signature_of(kind: type[Call]) -> str:
+def call_signature(kind: type[Call]) -> str:
     """Return the name of a class of calls with its fields: "Write(key, value)"."""
     return f"{kind.__name__}({', '.join(getattr(kind, '__match_args__', ()))})"
 
 
-def _describe(shape: Shape | None, around: str, nothing: str) -> str:
+def _describe(shape: Shape | None, template: str, empty_form: str) -> str:
     if shape is None:
-        return nothing
-    form = around.format(shape.form) + (f" or {nothing}" if shape.may_lack else "")
+        return empty_form
+    form = template.format(shape.form) + (f" or {empty_form}" if shape.may_lack else "")
     return f"{form}: {shape.meaning}" if shape.meaning else form

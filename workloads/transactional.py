@@ -15,24 +15,24 @@ from typing import Final, Literal
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.replication import ReplicationChecker
 from hearsay.checker.by_workload.weak_isolation import OwnWritesChecker
-from hearsay.histories.call import Append, Call, Micro, Read, Txn, Write
+from hearsay.histories.call import Append, Call, MicroOp, Read, Txn, Write
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import Draws, draw, draws_from
-from hearsay.workloads.keyed import KeyDistribution, pick
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
+from hearsay.workloads.keyed import KeyDistribution, choose_index
 from hearsay.workloads.options import option
 
 STORE = ""
 """The ``key`` of every ``Txn`` call: all act on one object, the whole key-value store."""
 
-SPOILT: Final = "spoilt"
+ABORT_KEY: Final = "spoilt"
 """A special key: appending to it makes the store refuse the whole transaction."""
 
-_LOW: Final = 2**32 - 1
+_LOW_32_BITS: Final = 2**32 - 1
 
 
-class Extent(Enum):
+class HistoryCompleteness(Enum):
     """The completeness of a history: it records all writes to its keys, or only some of them."""
 
     WHOLE = "whole"
@@ -59,8 +59,8 @@ class TxnWorkload(Workload):
         "percentage of transactions that are made to abort (only in the workload append)",
         most=100,
     )
-    history: Extent = option(
-        Extent.WHOLE,
+    history: HistoryCompleteness = option(
+        HistoryCompleteness.WHOLE,
         "whole: the history has every write; partial: it lacks some, so reads may return unknown"
         " values (only in the workload wr)",
     )
@@ -73,18 +73,18 @@ class TxnWorkload(Workload):
         """Return the checkers that judge beside that of the consistency model."""
         return (OwnWritesChecker(), ReplicationChecker()) if self.demands == "sanity" else ()
 
-    def write(self, key: str, value: int) -> Micro:
+    def write(self, key: str, value: int) -> MicroOp:
         """Return a step that writes ``value``, which is unique for ``key``."""
         raise NotImplementedError
 
     @property
-    def spoilt_percent(self) -> int:
-        """Return the percentage of transactions that end with an append to ``SPOILT``."""
+    def abort_percent(self) -> int:
+        """Return the percentage of transactions that end with an append to ``ABORT_KEY``."""
         return 0
 
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple(map(_fresh, range(self.keys_active)))
-        return TxnCalls(self, keys, self.keys_active, draws_from(rng))
+        keys = tuple(map(_new_key, range(self.keys_active)))
+        return TxnCalls(self, keys, self.keys_active, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_written(calls)
@@ -97,18 +97,18 @@ class TxnCalls:
     workload: TxnWorkload
     keys: tuple[tuple[str, int], ...]
     next_number: int
-    draws: Draws
+    draws: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         keys = list(self.keys)
         next_number = self.next_number
-        length, draws = draw(self.draws)
-        steps: list[Micro] = []
+        length, draws = next_random(self.draws)
+        steps: list[MicroOp] = []
         for _ in range(1 + length % self.workload.micro_max):
-            number, draws = draw(draws)
-            at = pick(self.workload.key_distribution, len(keys), number & _LOW)
+            number, draws = next_random(draws)
+            at = choose_index(self.workload.key_distribution, len(keys), number & _LOW_32_BITS)
             key, writes = keys[at]
             if (number >> 32) % 100 < self.workload.reads_percent:
                 steps.append(Read(key))
@@ -116,10 +116,10 @@ class TxnCalls:
             steps.append(self.workload.write(key, writes + 1))
             keys[at] = key, writes + 1
             if writes + 1 == self.workload.writes_per_key:
-                keys[at] = _fresh(next_number)
+                keys[at] = _new_key(next_number)
                 next_number += 1
-        if (length >> 32) % 100 < self.workload.spoilt_percent:
-            steps.append(Append(SPOILT, length >> 1))  # Stores hold signed 64-bit integers.
+        if (length >> 32) % 100 < self.workload.abort_percent:
+            steps.append(Append(ABORT_KEY, length >> 1))  # Stores hold signed 64-bit integers.
         after = TxnCalls(self.workload, tuple(keys), next_number, draws)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
@@ -134,10 +134,10 @@ def read_written(calls: Iterable[Call]) -> Generator:
         for call in reversed(tuple(calls))
         if isinstance(call, Txn)
         for step in call.micro
-        if isinstance(step, Write | Append) and step.key != SPOILT
+        if isinstance(step, Write | Append) and step.key != ABORT_KEY
     )
     return read_all(Txn(STORE, (Read(key),)) for key in written)
 
 
-def _fresh(number: int) -> tuple[str, int]:
+def _new_key(number: int) -> tuple[str, int]:
     return f"k{number}", 0

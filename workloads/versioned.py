@@ -15,9 +15,9 @@ from typing import Final
 
 from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.histories.call import Call, Put, Read
-from hearsay.histories.formats.codecs.versions import Versions
+from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
 from hearsay.workloads.keyed import (
-    Key,
+    KeyState,
     MixedWorkload,
 )
 from hearsay.workloads.shapes import Shape, is_list
@@ -41,15 +41,15 @@ class Versioned(MixedWorkload):
     name = "versioned-kv"
     model = VersionedRegister()
     answers = {Read: VERSIONED, Put: MATCHED}
-    codec = Versions()
+    codec = VersionedRegisterCodec()
 
     ops_per_key = 100
 
-    def update(self, key: Key, number: int) -> Call:
+    def update(self, key: KeyState, number: int) -> Call:
         """Return a put for the version that clients last saw; one in eight is a version behind."""
         known = key.observed if isinstance(key.observed, int) else 0
-        late = number // 100 % 8 == 0
-        return Put(key.name, key.unique, max(known - late, 0))
+        is_stale = number // 100 % 8 == 0
+        return Put(key.name, key.unique_value, max(known - is_stale, 0))
 
 
 WORKLOAD: Final = Versioned()

@@ -22,7 +22,7 @@ from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.histories.call import Call, Poll, Send, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.kafka import LogsWorkload
-from hearsay.workloads.keyed import Key
+from hearsay.workloads.keyed import KeyState
 from hearsay.workloads.options import option
 
 
@@ -42,13 +42,13 @@ class WatchWorkload(LogsWorkload):
         most=100,
     )
 
-    def call(self, key: Key, process: ProcessId, number: int) -> Call:
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del process
         if number % 100 < self.reads_percent:
-            begins_anew = number // 100 % 100 < self.anew_percent
-            latest = key.observed if begins_anew and isinstance(key.observed, int) else None
+            skips_to_latest = number // 100 % 100 < self.anew_percent
+            latest = key.observed if skips_to_latest and isinstance(key.observed, int) else None
             return Txn(key.name, (Poll(key.name, latest),))
-        first = key.unique * self.events_max
+        first = key.unique_value * self.events_max
         count = 1 + number // 100 % self.events_max
         return Txn(key.name, tuple(Send(key.name, first + event) for event in range(count)))
 

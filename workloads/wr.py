@@ -17,10 +17,10 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Micro, Read, Txn, Write
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.call import MicroOp, Read, Txn, Write
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.shapes import VALUE
-from hearsay.workloads.transactional import Extent, TxnWorkload
+from hearsay.workloads.transactional import HistoryCompleteness, TxnWorkload
 
 
 class WriteRead(TxnWorkload):
@@ -28,14 +28,14 @@ class WriteRead(TxnWorkload):
 
     name = "wr"
     answers = {Txn: {Read: VALUE, Write: None}}
-    codec = REGISTERS
+    codec = REGISTER_TXNS
 
     @property
     def checkers(self) -> Sequence[Checker]:
-        kind = "rw-register" if self.history is Extent.PARTIAL else "wr"
+        kind = "rw-register" if self.history is HistoryCompleteness.PARTIAL else "wr"
         return (TransactionChecker(kind), *self.sanity_checkers)
 
-    def write(self, key: str, value: int) -> Micro:
+    def write(self, key: str, value: int) -> MicroOp:
         return Write(key, value)
 
 

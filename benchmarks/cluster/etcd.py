@@ -92,8 +92,8 @@ class EtcdCluster:
             for address in addresses:
                 channel = grpc.aio.insecure_channel(address, options=CHANNEL_OPTIONS)
                 status = self._call(channel, "Maintenance/Status", "StatusRequest")
-                said = await status(request, timeout=START_TIMEOUT_S, wait_for_ready=True)
-                if said.leader and said.leader == said.header.member_id:
+                message = await status(request, timeout=START_TIMEOUT_S, wait_for_ready=True)
+                if message.leader and message.leader == message.header.member_id:
                     self._channel = channel
                     self._put = self._call(channel, "KV/Put", "PutRequest")
                     return

@@ -16,7 +16,7 @@ from hearsay.base.wall_clock import pause
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.ports import ReservedPort
 
 CLUSTER: Final = "benchmark"
@@ -121,5 +121,5 @@ class HearsayCluster:
             await pause(0.1)
 
 
-def _died(death: Death) -> None:
+def _died(death: UnexpectedExit) -> None:
     sys.stderr.write(f"{death}\n")  # The writes that fail because of it are reported on their own.

@@ -62,10 +62,10 @@ class PySyncObjCluster:
             "writes_max": limit.writes_max,
             "seconds_max": limit.seconds_max,
         }
-        said = await _ask(self._leader, request)
-        if said["failed"]:
-            raise WriteFailed(f"{self.name}: {said['failed']} writes failed")
-        return Round(said["elapsed_ns"], tuple(said["latencies_ns"]))
+        message = await _ask(self._leader, request)
+        if message["failed"]:
+            raise WriteFailed(f"{self.name}: {message['failed']} writes failed")
+        return Round(message["elapsed_ns"], tuple(message["latencies_ns"]))
 
     async def stop(self) -> None:
         for process in self._processes:
@@ -94,5 +94,5 @@ async def _ask(process: asyncio.subprocess.Process, request: dict[str, Any]) -> 
     assert process.stdout is not None
     process.stdin.write(json.dumps(request).encode() + b"\n")
     await process.stdin.drain()
-    said: dict[str, Any] = json.loads(await process.stdout.readline())
-    return said
+    message: dict[str, Any] = json.loads(await process.stdout.readline())
+    return message

@@ -7,13 +7,13 @@ from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from hearsay.checker.base import calls_that_saw_nothing
+from hearsay.checker.base import count_by_outcome
 from hearsay.checker.verdict import Anomaly, Observations
 from hearsay.histories.call import Ok, Read, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import are_ints, quick_identity, same
+from hearsay.histories.values import are_ints, fast_value_key, strict_equal
 
 
 @dataclass(slots=True)
@@ -29,7 +29,7 @@ class Tally:
     left_out: Counter[str] = field(default_factory=Counter)
     allowed: Counter[str] = field(default_factory=Counter)
 
-    def compare(self, count: int) -> None:
+    def record_compared(self, count: int) -> None:
         """Record that the checker compared ``count`` answers with each other.
 
         They are added to ``self.used``. A lone answer proves nothing, and goes to
@@ -48,7 +48,7 @@ class Tally:
         """
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:
-            left_out = calls_that_saw_nothing(history)
+            left_out = count_by_outcome(history)
         allowed = tuple((+self.allowed).items())
         return Observations(used=self.used, what=self.what, left_out=left_out, allowed=allowed)
 
@@ -82,16 +82,16 @@ def elements_of(value: Value) -> tuple[Value, ...]:
     return value if isinstance(value, tuple) else (value,)
 
 
-def names_of(elements: tuple[Value, ...]) -> tuple[Hashable, ...]:
-    """Return the ``quick_identity`` of each element."""
-    return elements if are_ints(elements) else tuple(map(quick_identity, elements))
+def identities_of(elements: tuple[Value, ...]) -> tuple[Hashable, ...]:
+    """Return the ``fast_value_key`` of each element."""
+    return elements if are_ints(elements) else tuple(map(fast_value_key, elements))
 
 
-Seen: TypeAlias = tuple[tuple[str, Value], ...]
+ReadPairs: TypeAlias = tuple[tuple[str, Value], ...]
 """The keys that a transaction read, in the order of its reads, each with the value seen."""
 
 
-def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
+def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, ReadPairs]]:
     """Yield each answered read or read-only transaction, with the (key, value) pairs it saw.
 
     Transactions that both read and write are counted in ``tally`` as left out.
@@ -112,7 +112,7 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
                 pass
 
 
-def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
+def values_by_key(seen: ReadPairs, tally: Tally) -> dict[str, Value] | None:
     """Turn the (key, value) pairs ``seen`` into a dict; ``None`` if one key has two values.
 
     ``seen`` is what one transaction read. If the result is ``None``, ``tally`` counts that
@@ -120,7 +120,7 @@ def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
     """
     answers: dict[str, Value] = {}
     for key, value in seen:
-        if not same(answers.setdefault(key, value), value):
+        if not strict_equal(answers.setdefault(key, value), value):
             tally.left_out["transactions that read two values from one key"] += 1
             return None
     return answers

@@ -12,12 +12,12 @@ from fractions import Fraction
 from math import isfinite
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Seen, Tally, anomaly, snapshots
+from hearsay.checker.by_workload.answers import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.abridging import WHOLE_MAX
+from hearsay.histories.abridging import UNABRIDGED_MAX
 from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_key, describe_value
+from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import format_count
 
@@ -36,11 +36,11 @@ class BankChecker:
     Attributes:
         total: The sum of all balances, unless the history has initial balances of its own; ``None``
             means the sum in the first snapshot.
-        may_owe: True if balances may be negative.
+        allow_negative: True if balances may be negative.
     """
 
     total: int | None = None
-    may_owe: bool = False
+    allow_negative: bool = False
     name: str = "bank"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
@@ -54,44 +54,46 @@ class BankChecker:
             tally.left_out["plain reads outside a transaction"] += len(reads) - len(seen)
             known = _accounts(part, seen)
             accounts += len(known)
-            whole = [(op, read) for op, read in seen if known <= {key for key, _ in read}]
-            tally.left_out["snapshots of only some accounts"] += len(seen) - len(whole)
-            observing = sum(observes(op.call, op.outcome) for op, _ in whole)
+            complete = [(op, read) for op, read in seen if known <= {key for key, _ in read}]
+            tally.left_out["snapshots of only some accounts"] += len(seen) - len(complete)
+            observing = sum(observes(op.call, op.outcome) for op, _ in complete)
             if total is None:
-                tally.compare(observing)  # The first snapshot sets the total.
+                tally.record_compared(observing)  # The first snapshot sets the total.
             else:
                 tally.used += observing
-            found += self._wrong(whole, total)
+            found += self._check_balances(complete, total)
         return conclude(found, tally.count_observations(history), format_count(accounts, "account"))
 
-    def _wrong(
-        self, seen: list[tuple[Op, Seen]], total: Fraction | int | None
+    def _check_balances(
+        self, seen: list[tuple[Op, ReadPairs]], total: Fraction | int | None
     ) -> Iterator[Anomaly]:
-        before: Mapping[str, Value] | None = None
+        last_correct: Mapping[str, Value] | None = None
         for op, pairs in seen:
             read = dict(pairs)
-            who = f"process {op.process} at {clock_for((op,))(op.completed)}"
-            problem = _incomplete(pairs)
+            who = f"process {op.process} at {time_formatter_for((op,))(op.completed)}"
+            problem = _check_accounts(pairs)
             if problem is not None:
                 kind, text = problem
-                yield anomaly(kind, _SOURCE, (op,), f"{who} saw {text}", _lines(read))
+                yield anomaly(kind, _SOURCE, (op,), f"{who} saw {text}", _detail_lines(read))
                 continue
             amounts = {key: _amount(value) or 0 for key, value in pairs}
-            found = sum(amounts.values())
-            total = found if total is None else total
-            if found != total:
-                text = f"{who} saw balances that sum to {_number(found)}, not {_number(total)}"
-                yield anomaly("wrong-total", _SOURCE, (op,), text, _lines(read, before))
+            actual = sum(amounts.values())
+            total = actual if total is None else total
+            if actual != total:
+                text = f"{who} saw balances that sum to {_format_amount(actual)}, not {_format_amount(total)}"
+                yield anomaly(
+                    "wrong-total", _SOURCE, (op,), text, _detail_lines(read, last_correct)
+                )
             else:
-                before = read
-            owing = [key for key, amount in amounts.items() if amount < 0]
-            if owing and not self.may_owe:
-                balance = f"{describe_key(owing[0])} {_number(amounts[owing[0]])}"
+                last_correct = read
+            overdrawn = [key for key, amount in amounts.items() if amount < 0]
+            if overdrawn and not self.allow_negative:
+                balance = f"{describe_key(overdrawn[0])} {_format_amount(amounts[overdrawn[0]])}"
                 text = f"{who} saw a negative balance: {balance}"
-                yield anomaly("negative-balance", _SOURCE, (op,), text, _lines(read))
+                yield anomaly("negative-balance", _SOURCE, (op,), text, _detail_lines(read))
 
 
-def _accounts(part: History, seen: list[tuple[Op, Seen]]) -> set[str]:
+def _accounts(part: History, seen: list[tuple[Op, ReadPairs]]) -> set[str]:
     """Return the names of all accounts that were read or took part in a transfer."""
     accounts = {key for _, read in seen for key, _ in read}
     for op in part.ops:
@@ -100,13 +102,16 @@ def _accounts(part: History, seen: list[tuple[Op, Seen]]) -> set[str]:
     return accounts
 
 
-def _incomplete(pairs: Seen) -> tuple[str, str] | None:
+def _check_accounts(pairs: ReadPairs) -> tuple[str, str] | None:
     """Return the anomaly's kind and description if a balance is missing or duplicated."""
     if missing := [key for key, value in pairs if _amount(value) is None]:
         return "missing-balance", f"no balance of {', '.join(map(describe_key, missing))}"
-    often = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
-    if often:
-        return "duplicated-balance", f"more than one balance for account {describe_key(often[0])}"
+    duplicated = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
+    if duplicated:
+        return (
+            "duplicated-balance",
+            f"more than one balance for account {describe_key(duplicated[0])}",
+        )
     return None
 
 
@@ -121,23 +126,27 @@ def _amount(value: Value) -> Fraction | int | None:
     return value if type(value) is int else None
 
 
-def _number(amount: Fraction | int) -> str:
+def _format_amount(amount: Fraction | int) -> str:
     return str(amount if amount.denominator == 1 else float(amount))
 
 
-def _lines(read: Mapping[str, Value], before: Mapping[str, Value] | None = None) -> Iterator[str]:
-    """Yield lines that show the balances in ``read``, and how they differ from ``before``."""
-    if before is None:
-        yield "snapshot: " + _in_words(read)
+def _detail_lines(
+    read: Mapping[str, Value], last_correct: Mapping[str, Value] | None = None
+) -> Iterator[str]:
+    """Yield lines that show the balances in ``read``, and how they differ from ``last_correct``."""
+    if last_correct is None:
+        yield "snapshot: " + _format_balances(read)
         return
-    changed = {key: read[key] for key in read if read[key] != before.get(key)}
-    if len(read) <= WHOLE_MAX:
-        yield "snapshot: " + _in_words(read)
-        yield "last correct snapshot: " + _in_words(before)
+    changed = {key: read[key] for key in read if read[key] != last_correct.get(key)}
+    if len(read) <= UNABRIDGED_MAX:
+        yield "snapshot: " + _format_balances(read)
+        yield "last correct snapshot: " + _format_balances(last_correct)
     else:
-        yield "in the last correct snapshot: " + _in_words({k: before.get(k) for k in changed})
-    yield "changed since: " + _in_words(changed)
+        yield "in the last correct snapshot: " + _format_balances(
+            {k: last_correct.get(k) for k in changed}
+        )
+    yield "changed since: " + _format_balances(changed)
 
 
-def _in_words(read: Mapping[str, Value]) -> str:
+def _format_balances(read: Mapping[str, Value]) -> str:
     return ", ".join(f"{describe_key(key)} {describe_value(value)}" for key, value in read.items())

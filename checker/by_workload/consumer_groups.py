@@ -58,7 +58,7 @@ class _Log:
     acknowledged: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
     listed: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
 
-    def begun(self, listed: _Offset) -> Iterator[_Offset]:
+    def commits_before(self, listed: _Offset) -> Iterator[_Offset]:
         """Yield the commits that began before an answer came."""
         for offset, commits in self.commits.items():
             yield from (_Offset(op, offset) for op in commits if not precedes(listed.op, op))
@@ -69,7 +69,7 @@ class _Log:
         return [commit for commit in commits if not precedes(listed.op, commit)]
 
 
-class Commits:
+class CommittedOffsets:
     """The commits in a history, and the answers about them.
 
     Cost: O(n) in calls, times the calls on one log.
@@ -79,46 +79,52 @@ class Commits:
         self._history = history
         self._logs: dict[str, _Log] = {}
         self._malformed: list[Anomaly] = []
-        self._asked: set[type] = set()
+        self._requested: set[type] = set()
         self._answered: set[type] = set()
         for op in history.ops:
             for step, answer in answered_steps(op.call, op.outcome):
                 if isinstance(step, Commit | ListCommitted):
-                    self._take(op, step, answer)
+                    self._record(op, step, answer)
 
     @property
-    def lacking(self) -> str:
+    def missing_answers(self) -> str:
         """Name the answers that were asked for and never came, in the plural; "" if none."""
         names = {Commit: "acknowledged commits", ListCommitted: "listed offsets"}
-        return " or ".join(names[kind] for kind in names if kind in self._asked - self._answered)
+        return " or ".join(
+            names[kind] for kind in names if kind in self._requested - self._answered
+        )
 
     @property
-    def listed(self) -> int:
+    def listed_count(self) -> int:
         """Return the number of committed offsets that nodes have listed."""
         return sum(len(answers) for log in self._logs.values() for answers in log.listed.values())
 
-    def anomalies(self, firsts: Mapping[str, int]) -> Iterator[Anomaly]:
+    def anomalies(self, first_offsets: Mapping[str, int]) -> Iterator[Anomaly]:
         """Report the answers that break a rule, given the first known offset of each log."""
         yield from self._malformed
-        is_alone = len(set(map(_node, self._history.ops))) == 1
+        is_single_node = len(set(map(_node, self._history.ops))) == 1
         for log in self._logs.values():
             for node, answers in log.listed.items():
                 ops = (answer.op for answer in answers)
-                finals = final_reads(ops, self._history, is_ending_known=True)
+                finals = final_reads(ops, self._history, are_marked=True)
                 before: list[_Offset] = []
                 for answer in answers:
-                    if answer.offset > max(0, firsts.get(log.key, 1)) and not log.origins(answer):
-                        yield _uncommitted(log, answer)
+                    if answer.offset > max(0, first_offsets.get(log.key, 1)) and not log.origins(
+                        answer
+                    ):
+                        yield _uncommitted_anomaly(log, answer)
                         continue
-                    due = log.acknowledged[node] if is_alone or answer.op in finals else []
-                    if wrong := _regression(log, answer, due, before):
-                        yield wrong
+                    required = (
+                        log.acknowledged[node] if is_single_node or answer.op in finals else []
+                    )
+                    if violation := _check_regression(log, answer, required, before):
+                        yield violation
                     else:
                         before.append(answer)
 
-    def _take(self, op: Op, step: Commit | ListCommitted, answer: Value) -> None:
+    def _record(self, op: Op, step: Commit | ListCommitted, answer: Value) -> None:
         log = self._logs.setdefault(step.key, _Log(step.key))
-        self._asked.add(type(step))
+        self._requested.add(type(step))
         if isinstance(step, Commit):
             log.commits[step.offset].append(op)
         if not isinstance(op.outcome, Ok):
@@ -129,7 +135,9 @@ class Commits:
         elif answer is None or type(answer) is int:
             log.listed[_node(op)].append(_Offset(op, -1 if answer is None else answer))
         else:
-            text = f"{_listing(log, op, describe_value(answer))}, which is not a whole number"
+            text = (
+                f"{_describe_listing(log, op, describe_value(answer))}, which is not a whole number"
+            )
             self._malformed.append(anomaly("uncommitted-offset", _SOURCE, (op,), text))
 
 
@@ -137,21 +145,25 @@ def _node(op: Op) -> Hashable:
     return op.node or op.process
 
 
-def _uncommitted(log: _Log, answer: _Offset) -> Anomaly:
-    text = f"{_listing(log, answer.op, answer.offset)}, which nobody had committed"
-    highest = max(log.begun(answer), key=lambda commit: commit.offset, default=None)
+def _uncommitted_anomaly(log: _Log, answer: _Offset) -> Anomaly:
+    text = f"{_describe_listing(log, answer.op, answer.offset)}, which nobody had committed"
+    highest = max(log.commits_before(answer), key=lambda commit: commit.offset, default=None)
     if highest is None:
         return anomaly("uncommitted-offset", _SOURCE, (answer.op,), text)
     text += f"; the highest commit so far was of offset {highest.offset}"
     return anomaly("uncommitted-offset", _SOURCE, (highest.op, answer.op), text)
 
 
-def _regression(
+def _check_regression(
     log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
 ) -> Anomaly | None:
     """Report if ``answer`` is unlawfully below an earlier commit or answer of its node."""
     node = _node(answer.op)
-    lower = [op for op, offset in log.begun(answer) if offset < answer.offset and _node(op) == node]
+    lower = [
+        op
+        for op, offset in log.commits_before(answer)
+        if offset < answer.offset and _node(op) == node
+    ]
     lower += log.origins(answer)
     for earlier, is_commit in ((acknowledged, True), (listed, False)):
         for higher in reversed(earlier):
@@ -160,10 +172,10 @@ def _regression(
             later = [higher.op] if is_commit else log.origins(higher)
             # An earlier answer that stems from no commit meant "none yet".
             if later and all(_is_before(old, new) for old in lower for new in later):
-                kind, did = _LOST if is_commit else _WENT_BACK
+                kind, verb = _LOST if is_commit else _WENT_BACK
                 text = (
-                    f"{_listing(log, answer.op, 'nothing' if answer.offset < 0 else answer.offset)}"
-                    f", although it had {did} {higher.offset}, and no lower commit can have "
+                    f"{_describe_listing(log, answer.op, 'nothing' if answer.offset < 0 else answer.offset)}"
+                    f", although it had {verb} {higher.offset}, and no lower commit can have "
                     "replaced that"
                 )
                 return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
@@ -178,6 +190,6 @@ def _is_before(old: Op, new: Op) -> bool:
     return isinstance(old.outcome, Ok) and _node(old) == _node(new) and precedes(old, new)
 
 
-def _listing(log: _Log, op: Op, offset: object) -> str:
+def _describe_listing(log: _Log, op: Op, offset: object) -> str:
     who = op.node or f"the node of process {op.process}"
     return f"{who} listed {offset} as the committed offset of log {describe_key(log.key)}"

@@ -14,13 +14,13 @@ from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
-from hearsay.histories.ending import final_reads, has_ending
+from hearsay.histories.ending import final_reads, marks_final_reads
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
 
 _BITS_MAX: Final = 2**20
-"""``_is_sum_of_some`` uses a bitmask for target sums below this limit, and otherwise a set."""
+"""``_is_subset_sum`` uses a bitmask for target sums below this limit, and otherwise a set."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +43,11 @@ class CounterChecker:
         found: list[Anomaly] = []
         tally = Tally("answered sums")
         undecided: Inconclusive | None = None
-        is_ending_known = has_ending(history)
+        is_ending_known = marks_final_reads(history)
         for key, part in history.by_key().items():
             if history.last_reads_from:
-                found += _invented(key, part, self.initial, budget.states_max)
-            for answer in _counted(part, tally, is_ending_known=is_ending_known):
+                found += _check_early_reads(key, part, self.initial, budget.states_max)
+            for answer in _answers_to_check(part, tally, is_ending_known=is_ending_known):
                 tally.used += observes(answer.op.call, answer.op.outcome)
                 possible = answer.is_possible(self.initial, budget.states_max)
                 if possible is None:
@@ -57,12 +57,12 @@ class CounterChecker:
                         f"{describe_op(answer.op)}",
                     )
                 elif not possible:
-                    found.append(_impossible(key, answer, self.initial))
+                    found.append(_impossible_sum_anomaly(key, answer, self.initial))
         verdict = conclude(found, tally.count_observations(history), undecided=undecided)
         return with_losses(verdict, history, in_real_time=True)
 
 
-def _counted(part: History, tally: Tally, *, is_ending_known: bool) -> Iterable[_Answer]:
+def _answers_to_check(part: History, tally: Tally, *, is_ending_known: bool) -> Iterable[_Answer]:
     """Select the answers to check from the history of one counter.
 
     If the history says which reads are final (``is_ending_known``), select only these: the counter
@@ -76,14 +76,14 @@ def _counted(part: History, tally: Tally, *, is_ending_known: bool) -> Iterable[
         return answers
     reads = {answer.op.index: answer for answer in answers if isinstance(answer.op.call, Read)}
     finals = final_reads(
-        (reads[index].op for index in sorted(reads)), part, is_ending_known=is_ending_known
+        (reads[index].op for index in sorted(reads)), part, are_marked=is_ending_known
     )
     last = [reads[op.index] for op in finals]
     tally.left_out["possibly stale answers from before the final reads"] += len(answers) - len(last)
     return last
 
 
-def _invented(key: str, part: History, initial: int, sums_max: int) -> Iterator[Anomaly]:
+def _check_early_reads(key: str, part: History, initial: int, sums_max: int) -> Iterator[Anomaly]:
     """Yield an anomaly for each read before the final ones that no staleness explains."""
     changes = deque(
         (op.invoked, op.call.by)
@@ -92,15 +92,15 @@ def _invented(key: str, part: History, initial: int, sums_max: int) -> Iterator[
     )
     early = (op for op in part.ops if type(op.call) is Read and op.invoked < part.last_reads_from)
     sizes = Counter[int]()
-    least = initial
+    lower = initial
     for read in sorted(early, key=attrgetter("completed")):
         if (value := _answered_value(read)) is None:
             continue
         while changes and changes[0][0] <= read.completed:
-            by = changes.popleft()[1]
-            sizes[abs(by)] += 1
-            least += min(by, 0)
-        if type(value) is not int or _is_sum_of_some(value - least, sizes, sums_max) is False:
+            delta = changes.popleft()[1]
+            sizes[abs(delta)] += 1
+            lower += min(delta, 0)
+        if type(value) is not int or _is_subset_sum(value - lower, sizes, sums_max) is False:
             yield anomaly(
                 "impossible-sum",
                 "Jepsen, counter",
@@ -114,14 +114,14 @@ def _invented(key: str, part: History, initial: int, sums_max: int) -> Iterator[
 class _Answer:
     """A counter ``value`` that ``op`` returned, with the increments that it may include.
 
-    ``certain`` is the sum of the changes that the value must include. ``open`` lists the changes
+    ``required_sum`` is the sum of the changes that the value must include. ``open_deltas`` lists the changes
     that it may or may not include.
     """
 
     op: Op
     value: Value
-    certain: int
-    open: list[int] = field(default_factory=list)
+    required_sum: int
+    open_deltas: list[int] = field(default_factory=list)
 
     def is_possible(self, initial: int, sums_max: int) -> bool | None:
         """Return whether the increments can add up to ``self.value``; None if too costly."""
@@ -129,33 +129,38 @@ class _Answer:
             return False
         # Start with all negative changes included: leaving one out then adds its absolute value,
         # just as including a positive one does, and only positive sizes remain.
-        rest = self.value - initial - self.certain - sum(by for by in self.open if by < 0)
-        return _is_sum_of_some(rest, Counter(map(abs, self.open)), sums_max)
+        target = (
+            self.value
+            - initial
+            - self.required_sum
+            - sum(delta for delta in self.open_deltas if delta < 0)
+        )
+        return _is_subset_sum(target, Counter(map(abs, self.open_deltas)), sums_max)
 
 
-def _is_sum_of_some(rest: int, counts: Counter[int], sums_max: int) -> bool | None:
-    """Return whether some of the sizes in ``counts`` add up to ``rest``; ``None`` on giving up.
+def _is_subset_sum(target: int, counts: Counter[int], sums_max: int) -> bool | None:
+    """Return whether some of the sizes in ``counts`` add up to ``target``; ``None`` on giving up.
 
     It gives up when its set of reachable sums grows beyond ``sums_max``.
     """
-    if not 0 <= rest <= sum(size * count for size, count in counts.items()):
+    if not 0 <= target <= sum(size * count for size, count in counts.items()):
         return False
-    if rest < _BITS_MAX:
+    if target < _BITS_MAX:
         sums = 1  # Bit n is set if some of the sizes add up to n.
         for size, count in counts.items():
             if size:
                 for part in _binary_parts(count):
-                    if size * part <= rest:
+                    if size * part <= target:
                         sums |= sums << size * part
-        return bool(sums >> rest & 1)
+        return bool(sums >> target & 1)
     reached = {0}
     for size, count in counts.items():
         if size:
             for part in _binary_parts(count):
-                reached |= {more for each in reached if (more := each + size * part) <= rest}
+                reached |= {more for each in reached if (more := each + size * part) <= target}
                 if len(reached) > sums_max:
                     return None
-    return rest in reached
+    return target in reached
 
 
 def _binary_parts(count: int) -> Iterator[int]:
@@ -177,36 +182,36 @@ def _answers(part: History) -> Iterator[_Answer]:
     If an increment ends at the very moment at which another call begins, the two count as
     concurrent, unless one process made both.
     """
-    moments: list[tuple[int, int, Op]] = []
+    events: list[tuple[int, int, Op]] = []
     for op in part.ops:
         if isinstance(op.outcome, Failed):
             continue
-        moments.append((op.invoked, 0, op))
+        events.append((op.invoked, 0, op))
         if op.completed != FOREVER:
-            moments.append((op.completed, 1, op))
-    ended = 0
+            events.append((op.completed, 1, op))
+    completed_sum = 0
     open_changes: dict[int, tuple[Op, int]] = {}
-    waiting: dict[int, _Answer] = {}
-    for _, ends, op in sorted(moments, key=lambda moment: moment[:2]):
-        by = op.call.by if isinstance(op.call, Increment) else 0
-        if ends:
-            if (answer := waiting.pop(op.index, None)) is not None:
+    pending: dict[int, _Answer] = {}
+    for _, is_completion, op in sorted(events, key=lambda event: event[:2]):
+        delta = op.call.by if isinstance(op.call, Increment) else 0
+        if is_completion:
+            if (answer := pending.pop(op.index, None)) is not None:
                 yield answer
-            ended += open_changes.pop(op.index, (op, 0))[1]
+            completed_sum += open_changes.pop(op.index, (op, 0))[1]
             continue
-        if by:
-            for other in waiting.values():
+        if delta:
+            for other in pending.values():
                 if not precedes(other.op, op):
-                    other.open.append(by)
+                    other.open_deltas.append(delta)
         if (value := _answered_value(op)) is not None:
-            answer = waiting[op.index] = _Answer(op, value, ended + by)
+            answer = pending[op.index] = _Answer(op, value, completed_sum + delta)
             for change, size in open_changes.values():
                 if precedes(change, op):
-                    answer.certain += size
+                    answer.required_sum += size
                 else:
-                    answer.open.append(size)
-        if by:
-            open_changes[op.index] = op, by
+                    answer.open_deltas.append(size)
+        if delta:
+            open_changes[op.index] = op, delta
 
 
 def _answered_value(op: Op) -> Value:
@@ -219,13 +224,15 @@ def _answered_value(op: Op) -> Value:
     return 0 if value is None and isinstance(op.call, Read) else value
 
 
-def _impossible(key: str, answer: _Answer, initial: int) -> Anomaly:
-    least = initial + answer.certain + sum(by for by in answer.open if by < 0)
-    most = initial + answer.certain + sum(by for by in answer.open if by > 0)
-    within = type(answer.value) is int and least <= answer.value <= most
-    changes = ", ".join(map(str, answer.open[:10])) + (" ..." if len(answer.open) > 10 else "")
-    bounds = f"{least} to {most}" if least < most else str(least)
-    expected = f"{initial + answer.certain} plus a subset of {changes}" if within else bounds
+def _impossible_sum_anomaly(key: str, answer: _Answer, initial: int) -> Anomaly:
+    lower = initial + answer.required_sum + sum(delta for delta in answer.open_deltas if delta < 0)
+    upper = initial + answer.required_sum + sum(delta for delta in answer.open_deltas if delta > 0)
+    within = type(answer.value) is int and lower <= answer.value <= upper
+    changes = ", ".join(map(str, answer.open_deltas[:10])) + (
+        " ..." if len(answer.open_deltas) > 10 else ""
+    )
+    bounds = f"{lower} to {upper}" if lower < upper else str(lower)
+    expected = f"{initial + answer.required_sum} plus a subset of {changes}" if within else bounds
     return anomaly(
         "impossible-sum" if within else "counter-out-of-bounds",
         "Jepsen, counter",

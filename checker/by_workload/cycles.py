@@ -21,10 +21,10 @@ def cyclic_components(edges: Sequence[Edge]) -> list[list[Edge]]:
     """
     if not edges:
         return []
-    from hearsay.checker.transactions.cycles.graph import components  # noqa: PLC0415  Slow.
+    from hearsay.checker.transactions.cycles.graph import strong_components  # noqa: PLC0415  Slow.
 
     source, target = np.array(edges, dtype=np.int32).T.copy()
-    _, component = components(int(max(source.max(), target.max())) + 1, source, target)
+    _, component = strong_components(int(max(source.max(), target.max())) + 1, source, target)
     groups: dict[int, list[Edge]] = {}
     for at in np.flatnonzero(component[source] == component[target]).tolist():
         groups.setdefault(int(component[source[at]]), []).append(edges[at])

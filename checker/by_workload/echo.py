@@ -11,7 +11,7 @@ from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, describe_value
 from hearsay.histories.op import FOREVER
-from hearsay.histories.values import same
+from hearsay.histories.values import strict_equal
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +29,12 @@ class EchoChecker:
         found = []
         answered = 0
         # A run that was cut short has left calls unanswered by itself.
-        is_due = self.must_answer and not history.faults and history.last_reads_from != FOREVER
+        must_answer = self.must_answer and not history.faults and history.last_reads_from != FOREVER
         for op in history.ops:
             match op.call, op.outcome:
                 case Txn(micro=(Write(value=sent), Read())), Ok(values=(got,)):
                     answered += 1
-                    if not same(sent, got):
+                    if not strict_equal(sent, got):
                         text = (
                             f"process {op.process} sent {describe_value(sent)}, but got back "
                             f"{describe_value(got)}"
@@ -43,8 +43,8 @@ class EchoChecker:
                         found.append(
                             anomaly("wrong-echo", "Maelstrom, echo", ops, text, [describe_op(op)])
                         )
-                case _, Failed(reason=why) | Indeterminate(reason=why) if is_due:
-                    text = f"process {op.process} got no echo: {why}"
+                case _, Failed(reason=reason) | Indeterminate(reason=reason) if must_answer:
+                    text = f"process {op.process} got no echo: {reason}"
                     found.append(anomaly("no-echo", "Maelstrom, echo", (op,), text))
                 case _:
                     pass

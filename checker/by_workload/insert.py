@@ -18,7 +18,7 @@ from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
-from hearsay.histories.call import NOTHING, Failed, Ok, Read, Txn
+from hearsay.histories.call import EMPTY_VALUES, Failed, Ok, Read, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op
@@ -51,27 +51,27 @@ class InsertChecker:
     name: str = "insert"
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        return with_losses(self._of_inserts(history, budget), history)
+        return with_losses(self._check_inserts(history, budget), history)
 
-    def _of_inserts(self, history: History, budget: Budget) -> Verdict:
+    def _check_inserts(self, history: History, budget: Budget) -> Verdict:
         keys: dict[tuple[str, ...], _Key] = {}
         for op in history.ops:
             if not isinstance(op.call, Txn):
                 continue
             cells = tuple(step.key for step in op.call.micro if isinstance(step, Read))
-            inserts = len(cells) < len(op.call.micro)
+            is_insert = len(cells) < len(op.call.micro)
             key = keys.setdefault(cells, _Key())
             match op.outcome:
                 case Ok(values=values):
-                    found = any(value not in NOTHING for value in values)
-                    key.losers += found
-                    if inserts and not found:
+                    is_occupied = any(value not in EMPTY_VALUES for value in values)
+                    key.losers += is_occupied
+                    if is_insert and not is_occupied:
                         key.winners.append(op)
                 case Failed():
-                    key.losers += inserts
+                    key.losers += is_insert
                 case _:
                     pass
-        found_by_many = [
+        double_inserts = [
             anomaly(
                 "G2",
                 "Adya 1999, G2 on predicates",
@@ -83,14 +83,14 @@ class InsertChecker:
             for cells, key in keys.items()
             if len(key.winners) > 1
         ]
-        others = _SERIALIZABLE.check(history, budget)
-        if isinstance(others, Invalid) and not found_by_many:
-            return others
+        serializability = _SERIALIZABLE.check(history, budget)
+        if isinstance(serializability, Invalid) and not double_inserts:
+            return serializability
         # Count only keys with a winner: on other keys, an insert may have failed for any reason.
         losers = sum(key.losers for key in keys.values() if key.winners)
-        if isinstance(others, Inconclusive) and losers and not found_by_many:
-            return others
+        if isinstance(serializability, Inconclusive) and losers and not double_inserts:
+            return serializability
         return conclude(
-            found_by_many,
+            double_inserts,
             Observations(used=losers, what="transactions that lost the race for a key"),
         )

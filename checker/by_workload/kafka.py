@@ -18,25 +18,25 @@ from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.by_workload.consumer_groups import Commits
-from hearsay.checker.by_workload.kafka_cycles import Flow, cycles
-from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.by_workload.consumer_groups import CommittedOffsets
+from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
+from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, ProcessId, precedes
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 _SOURCE: Final = "Jepsen, kafka"
-_TERMS: Final = Terms(_SOURCE, "sent", "unexpected-message", "G1a", "G1c-realtime")
+_LABELS: Final = OriginLabels(_SOURCE, "sent", "unexpected-message", "G1a", "G1c-realtime")
 
 
-class _Placed(NamedTuple):
+class _Record(NamedTuple):
     """A message in an answer, with its offset if the answer includes one."""
 
     offset: int | None
-    name: Hashable
+    message_id: Hashable
 
 
 @dataclass(slots=True)
@@ -47,19 +47,19 @@ class _Message:
         value: The value that was sent.
         attempts: The transactions that sent it and were not refused.
         acknowledged: The first of ``attempts`` that is known to have committed.
-        refused: The first transaction that sent it and was refused.
-        places: Maps each offset of the message to the first transaction that saw it there.
+        failed_send: The first transaction that sent it and was refused.
+        offsets: Maps each offset of the message to the first transaction that saw it there.
         polled: The first acknowledged transaction that polled it.
-        glimpsed: The first other transaction that polled it.
+        non_ok_poll: The first other transaction that polled it.
     """
 
     value: Scalar
     attempts: list[Op] = field(default_factory=list)
     acknowledged: Op | None = None
-    refused: Op | None = None
-    places: dict[int, Op] = field(default_factory=dict)
+    failed_send: Op | None = None
+    offsets: dict[int, Op] = field(default_factory=dict)
     polled: Op | None = None
-    glimpsed: Op | None = None
+    non_ok_poll: Op | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,26 +80,34 @@ class KafkaChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}
-        committed = _committed_unknowns(history)
+        committed = _committed_indeterminates(history)
         for op in history.ops:
             if isinstance(op.call, Txn):
-                _take(op, logs, has_committed=isinstance(op.outcome, Ok) or op.index in committed)
-        found = [wrong for log in logs.values() for wrong in log.anomalies()]
+                _record_txn(
+                    op, logs, has_committed=isinstance(op.outcome, Ok) or op.index in committed
+                )
+        found = [violation for log in logs.values() for violation in log.anomalies()]
         is_late = _after_last_send(history, logs.values())
-        lost = [wrong for log in logs.values() for wrong in log.lost(is_late)]
+        lost = [violation for log in logs.values() for violation in log.lost_writes(is_late)]
         found += lost
-        found += cycles(flow for log in logs.values() for flow in log.flows(atomic=self.atomic))
-        commits = Commits(history)
-        found += commits.anomalies({key: min(log.at) for key, log in logs.items() if log.at})
+        found += cycle_anomalies(
+            dep for log in logs.values() for dep in log.dependencies(atomic=self.atomic)
+        )
+        commits = CommittedOffsets(history)
+        found += commits.anomalies(
+            {key: min(log.by_offset) for key, log in logs.items() if log.by_offset}
+        )
         messages = [message for log in logs.values() for message in log.messages.values()]
         polled = sum(message.polled is not None for message in messages)
         sent = [message for message in messages if message.acknowledged is not None]
         unread = sum(message.polled is None for message in sent) - len(lost)
         left_out = (("messages sent but unread", unread),)
         observed = Observations(used=polled, what="polled messages", left_out=left_out)
-        if commits.lacking:
-            observed = Observations(used=0, what=commits.lacking)
-        listed = f"{commits.listed:,} committed offsets listed" if commits.listed else ""
+        if commits.missing_answers:
+            observed = Observations(used=0, what=commits.missing_answers)
+        listed = (
+            f"{commits.listed_count:,} committed offsets listed" if commits.listed_count else ""
+        )
         verdict = conclude(found, observed, listed)
         return with_loss(verdict, len(lost), len(sent), "messages")
 
@@ -109,62 +117,66 @@ def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], b
 
     A send of unknown outcome never ends, so only its beginning counts.
     """
-    sends = [act.op for log in logs for act in log.acts if act.may_have_sent]
-    begun = max((op.index for op in sends), default=-1)
+    sends = [txn.op for log in logs for txn in log.txns if txn.may_have_sent]
+    last_index = max((op.index for op in sends), default=-1)
     answered = [op for op in sends if isinstance(op.outcome, Ok)]
     ended = max((op.completed for op in answered), default=None)
-    lasts = [op for op in answered if op.completed == ended]
+    last_sends = [op for op in answered if op.completed == ended]
     return lambda poll: (
-        poll.index > begun
+        poll.index > last_index
         and poll.invoked >= history.last_reads_from
-        and all(precedes(last, poll) for last in lasts)
+        and all(precedes(last, poll) for last in last_sends)
     )
 
 
-def _committed_unknowns(history: History) -> set[int]:
+def _committed_indeterminates(history: History) -> set[int]:
     """Return the indices of the transactions of unknown outcome whose messages were delivered."""
     senders: dict[Hashable, list[Op]] = {}
     delivered: set[Hashable] = set()
     for op in history.ops:
         for step, answer in answered_steps(op.call, op.outcome):
             if isinstance(step, Send) and not isinstance(op.outcome, Failed):
-                senders.setdefault((step.key, identity(step.element)), []).append(op)
+                senders.setdefault((step.key, value_key(step.element)), []).append(op)
             elif isinstance(step, Poll) and isinstance(answer, tuple):
-                delivered.update((step.key, identity(value)) for value in answer[1::2])
-    return {ops[0].index for name, ops in senders.items() if len(ops) == 1 and name in delivered}
+                delivered.update((step.key, value_key(value)) for value in answer[1::2])
+    return {
+        ops[0].index
+        for message_id, ops in senders.items()
+        if len(ops) == 1 and message_id in delivered
+    }
 
 
-def _take(op: Op, logs: dict[str, _Log], *, has_committed: bool) -> None:
+def _record_txn(op: Op, logs: dict[str, _Log], *, has_committed: bool) -> None:
     """Record each send and poll of the transaction ``op`` in ``logs``, which is indexed by key."""
-    acts: dict[str, _Act] = {}
-    told = op.outcome if isinstance(op.outcome, Ok) else Ok(*op.outcome.partial)
-    for step, answer in answered_steps(op.call, told):
+    txns: dict[str, _LogTxn] = {}
+    outcome = op.outcome if isinstance(op.outcome, Ok) else Ok(*op.outcome.partial)
+    for step, answer in answered_steps(op.call, outcome):
         if not isinstance(step, Send | Poll):
             continue
         log = logs.setdefault(step.key, _Log(step.key))
-        act = acts.setdefault(step.key, _Act(op, has_committed))
+        txn = txns.setdefault(step.key, _LogTxn(op, has_committed))
         match step, answer:
             case Send(element=element), _:
-                log.record_send(act, element)
+                log.record_send(txn, element)
                 # The offsets of an aborted transaction are holes, or are used again.
-                act.sends.append(
-                    _Placed(_offset(answer) if has_committed else None, identity(element))
+                txn.sends.append(
+                    _Record(_offset(answer) if has_committed else None, value_key(element))
                 )
-            case Poll(start=start), tuple() as shown if shown:
-                act.start = act.start if act.polls else start
-                for offset, value in zip(shown[::2], shown[1::2], strict=True):
-                    act.polls.append(_Placed(_offset(offset), identity(value)))
+            case Poll(start=start), tuple() as polled if polled:
+                txn.start = txn.start if txn.polls else start
+                for offset, value in zip(polled[::2], polled[1::2], strict=True):
+                    txn.polls.append(_Record(_offset(offset), value_key(value)))
                     message = log.message(value)
                     if not isinstance(op.outcome, Ok):
-                        message.glimpsed = message.glimpsed or op
+                        message.non_ok_poll = message.non_ok_poll or op
                     elif message.polled is None or op.completed < message.polled.completed:
                         message.polled = op
             case Poll(start=start), _ if isinstance(op.outcome, Ok):
                 log.empty_polls.append((op, start))
             case _:
                 pass
-    for key, act in acts.items():
-        logs[key].took(act)
+    for key, txn in txns.items():
+        logs[key].add_txn(txn)
 
 
 def _offset(reported: object) -> int | None:
@@ -172,7 +184,7 @@ def _offset(reported: object) -> int | None:
 
 
 @dataclass(slots=True)
-class _Act:
+class _LogTxn:
     """The sends and polls of one transaction in one log.
 
     ``start`` is the offset requested by the first poll that returned any messages.
@@ -180,8 +192,8 @@ class _Act:
 
     op: Op
     has_committed: bool
-    sends: list[_Placed] = field(default_factory=list)
-    polls: list[_Placed] = field(default_factory=list)
+    sends: list[_Record] = field(default_factory=list)
+    polls: list[_Record] = field(default_factory=list)
     start: int | None = None
 
     @property
@@ -193,209 +205,223 @@ class _Act:
 class _Log:
     """The messages of one log, and the transactions that used it.
 
-    ``at[offset]`` maps each message seen at that offset to the first transaction to see it there.
+    ``by_offset[offset]`` maps each message seen at that offset to the first transaction to see it there.
     ``empty_polls`` has the polls that got nothing, each with its first offset, if known.
     """
 
     key: str
     messages: dict[Hashable, _Message] = field(default_factory=dict)
-    at: dict[int, dict[Hashable, Op]] = field(default_factory=dict)
-    acts: list[_Act] = field(default_factory=list)
+    by_offset: dict[int, dict[Hashable, Op]] = field(default_factory=dict)
+    txns: list[_LogTxn] = field(default_factory=list)
     empty_polls: list[tuple[Op, int | None]] = field(default_factory=list)
 
     def message(self, value: Scalar) -> _Message:
-        return self.messages.setdefault(identity(value), _Message(value))
+        return self.messages.setdefault(value_key(value), _Message(value))
 
-    def record_send(self, act: _Act, value: Scalar) -> None:
-        op = act.op
+    def record_send(self, txn: _LogTxn, value: Scalar) -> None:
+        op = txn.op
         message = self.message(value)
         if isinstance(op.outcome, Failed):
-            message.refused = message.refused or op
+            message.failed_send = message.failed_send or op
             return
         message.attempts.append(op)
-        if act.has_committed:
+        if txn.has_committed:
             message.acknowledged = message.acknowledged or op
 
-    def took(self, act: _Act) -> None:
-        self.acts.append(act)
-        for offset, name in (*act.sends, *act.polls):
+    def add_txn(self, txn: _LogTxn) -> None:
+        self.txns.append(txn)
+        for offset, message_id in (*txn.sends, *txn.polls):
             if offset is not None:
-                self.messages[name].places.setdefault(offset, act.op)
-                self.at.setdefault(offset, {}).setdefault(name, act.op)
+                self.messages[message_id].offsets.setdefault(offset, txn.op)
+                self.by_offset.setdefault(offset, {}).setdefault(message_id, txn.op)
 
     def anomalies(self) -> Iterator[Anomaly]:
-        yield from self._conflicts()
-        yield from self._origins()
-        known = sorted(self.at)
+        yield from self._check_offsets()
+        yield from self._check_origins()
+        known = sorted(self.by_offset)
         last_sends: dict[ProcessId, tuple[int, Op]] = {}
         last_polls: dict[ProcessId, Op] = {}
-        for act in self.acts:
-            if act.may_have_sent:
-                yield from self._sends(act, last_sends)
-            yield from self._polls(act, known, last_polls)
+        for txn in self.txns:
+            if txn.may_have_sent:
+                yield from self._check_sends(txn, last_sends)
+            yield from self._check_polls(txn, known, last_polls)
 
-    def lost(self, is_late: Callable[[Op], bool]) -> Iterator[Anomaly]:
+    def lost_writes(self, is_late: Callable[[Op], bool]) -> Iterator[Anomaly]:
         """Report acknowledged messages that were never polled, although they should have been.
 
         ``is_late`` says whether a poll began after the last send.
         """
         # A message may appear at several offsets. To avoid false alarms, take the first offset of a
         # polled message and the last one of a missing message.
-        seen = [m for m in self.messages.values() if m.polled is not None and m.places]
-        latest = max(seen, key=lambda message: min(message.places), default=None)
+        seen = [m for m in self.messages.values() if m.polled is not None and m.offsets]
+        latest = max(seen, key=lambda message: min(message.offsets), default=None)
         late = (each for each in self.empty_polls if is_late(each[0]))
         empty, start = min(late, key=lambda each: each[1] or 0, default=(None, None))
         for message in self.messages.values():
             if message.polled is not None or message.acknowledged is None:
                 continue
-            offset = max(message.places, default=None)
-            is_torn = not isinstance(message.acknowledged.outcome, Ok)
-            if latest is not None and offset is not None and offset <= min(latest.places):
+            offset = max(message.offsets, default=None)
+            is_indeterminate = not isinstance(message.acknowledged.outcome, Ok)
+            if latest is not None and offset is not None and offset <= min(latest.offsets):
                 poll = latest.polled
-                why = f"{_message(latest)} at offset {min(latest.places)} was"
-            elif empty is not None and not is_torn and (offset is None or offset >= (start or 0)):
+                reason = f"{_describe_message(latest)} at offset {min(latest.offsets)} was"
+            elif (
+                empty is not None
+                and not is_indeterminate
+                and (offset is None or offset >= (start or 0))
+            ):
                 poll = empty
-                why = f"process {empty.process} got nothing when it"
+                reason = f"process {empty.process} got nothing when it"
             else:
                 continue
             where = self._name if offset is None else f"offset {offset} of {self._name}"
             sent = (
                 "sent, in a transaction of which another message was polled,"
-                if is_torn
+                if is_indeterminate
                 else "acknowledged"
             )
-            never = " by a transaction that ended ok" if message.glimpsed else ""
+            never = " by a transaction that ended ok" if message.non_ok_poll else ""
             text = (
-                f"{_message(message)} was {sent} at {where}, but never polled{never}, although "
-                f"{why} polled{' after the last send' if poll is empty else ''}"
+                f"{_describe_message(message)} was {sent} at {where}, but never polled{never}, although "
+                f"{reason} polled{' after the last send' if poll is empty else ''}"
             )
-            ops = filter(None, [message.acknowledged, message.glimpsed, poll])
+            ops = filter(None, [message.acknowledged, message.non_ok_poll, poll])
             yield self._anomaly("lost-write", ops, text)
 
-    def flows(self, *, atomic: bool) -> Iterator[Flow]:
+    def dependencies(self, *, atomic: bool) -> Iterator[LogDependency]:
         """Yield dependencies: the sender of a message must come before all who polled it.
 
         If ``atomic`` is true, senders must also come in the order of their messages' offsets.
         """
-        for act in (act for act in self.acts if act.has_committed):
-            for name in dict.fromkeys(polled.name for polled in act.polls):
-                yield from self._flow(
-                    "wr", self._sender(name), act.op, f"polled {self._value(name)}"
+        for txn in (txn for txn in self.txns if txn.has_committed):
+            for message_id in dict.fromkeys(polled.message_id for polled in txn.polls):
+                yield from self._dependency(
+                    "wr", self._sender(message_id), txn.op, f"polled {self._describe(message_id)}"
                 )
         if not atomic:
             return
-        order = [next(iter(self.at[offset])) for offset in sorted(self.at)]
+        order = [next(iter(self.by_offset[offset])) for offset in sorted(self.by_offset)]
         for before, after in pairwise(order):
             sender = self._sender(after)
             if sender is not None:
-                what = f"sent {self._value(after)} to a later offset than {self._value(before)}"
-                yield from self._flow("ww", self._sender(before), sender, what)
+                what = (
+                    f"sent {self._describe(after)} to a later offset than {self._describe(before)}"
+                )
+                yield from self._dependency("ww", self._sender(before), sender, what)
 
-    def _sender(self, name: Hashable) -> Op | None:
-        """Return the only transaction that may have sent message ``name``; else ``None``."""
-        attempts = self.messages[name].attempts
+    def _sender(self, message_id: Hashable) -> Op | None:
+        """Return the only transaction that may have sent message ``message_id``; else ``None``."""
+        attempts = self.messages[message_id].attempts
         return attempts[0] if len(attempts) == 1 else None
 
-    def _flow(
+    def _dependency(
         self, kind: Literal["ww", "wr"], earlier: Op | None, later: Op, what: str
-    ) -> Iterator[Flow]:
+    ) -> Iterator[LogDependency]:
         if earlier is not None and earlier is not later:
-            why = (
+            reason = (
                 f"in {self._name}, process {later.process} {what},"
                 f" which process {earlier.process} had sent"
             )
-            yield Flow(earlier, later, kind, self.key, why)
+            yield LogDependency(earlier, later, kind, self.key, reason)
 
-    def _conflicts(self) -> Iterator[Anomaly]:
+    def _check_offsets(self) -> Iterator[Anomaly]:
         """Report offsets with several messages, and messages that appear more often than sent."""
-        for offset, names in sorted(self.at.items()):
-            if len(names) > 1:
-                values = " and ".join(self._value(name) for name in names)
+        for offset, message_ids in sorted(self.by_offset.items()):
+            if len(message_ids) > 1:
+                values = " and ".join(self._describe(message_id) for message_id in message_ids)
                 text = f"offset {offset} of {self._name} holds {values}"
-                yield self._anomaly("inconsistent-offsets", names.values(), text)
+                yield self._anomaly("inconsistent-offsets", message_ids.values(), text)
         for message in self.messages.values():
-            if len(message.places) > max(len(message.attempts), 1):
-                places = " and ".join(map(str, sorted(message.places)))
-                text = f"{_message(message)} is in {self._name} at offsets {places}"
-                yield self._anomaly("duplicate", message.places.values(), text)
+            if len(message.offsets) > max(len(message.attempts), 1):
+                offsets = " and ".join(map(str, sorted(message.offsets)))
+                text = f"{_describe_message(message)} is in {self._name} at offsets {offsets}"
+                yield self._anomaly("duplicate", message.offsets.values(), text)
 
-    def _origins(self) -> Iterator[Anomaly]:
+    def _check_origins(self) -> Iterator[Anomaly]:
         """Report polled messages whose send failed, never happened, or began after the poll."""
         for message in self.messages.values():
-            sends = [*message.attempts, *filter(None, [message.refused])]
-            if poll := message.polled or (None if sends else message.glimpsed):
-                seen = f"{_message(message)} was polled from {self._name}"
-                if wrong := without_origin(poll, sends, seen, _TERMS, message.value):
-                    yield wrong
+            sends = [*message.attempts, *filter(None, [message.failed_send])]
+            if poll := message.polled or (None if sends else message.non_ok_poll):
+                seen = f"{_describe_message(message)} was polled from {self._name}"
+                if violation := check_origin(poll, sends, seen, _LABELS, message.value):
+                    yield violation
 
-    def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Check that a process's sends get increasing offsets; report those in ``act`` that do not.
+    def _check_sends(
+        self, txn: _LogTxn, last: dict[ProcessId, tuple[int, Op]]
+    ) -> Iterator[Anomaly]:
+        """Check that a process's sends get increasing offsets; report those in ``txn`` that do not.
 
         ``last`` has the offset and operation of each process's previous send, and is updated.
         """
-        process = act.op.process
-        for reported, name in act.sends:
-            places = self.messages[name].places
-            offset = next(iter(places)) if reported is None and len(places) == 1 else reported
+        process = txn.op.process
+        for reported, message_id in txn.sends:
+            offsets = self.messages[message_id].offsets
+            offset = next(iter(offsets)) if reported is None and len(offsets) == 1 else reported
             if offset is None:
                 continue
             before = last.get(process)
             if before is not None and offset <= before[0]:
-                kind = "int-nonmonotonic-send" if before[1] is act.op else "nonmonotonic-send"
+                kind = "int-nonmonotonic-send" if before[1] is txn.op else "nonmonotonic-send"
                 text = (
-                    f"process {process} sent {self._value(name)} to offset {offset} of "
+                    f"process {process} sent {self._describe(message_id)} to offset {offset} of "
                     f"{self._name}, although its previous message already had offset {before[0]}"
                 )
-                yield self._anomaly(kind, (before[1], act.op), text)
-            last[process] = offset, act.op
+                yield self._anomaly(kind, (before[1], txn.op), text)
+            last[process] = offset, txn.op
 
-    def _polls(self, act: _Act, known: list[int], last: dict[ProcessId, Op]) -> Iterator[Anomaly]:
+    def _check_polls(
+        self, txn: _LogTxn, known: list[int], last: dict[ProcessId, Op]
+    ) -> Iterator[Anomaly]:
         """Report if a transaction polls backwards, skips messages, or polls what it sent itself.
 
         ``known`` has all offsets known to hold a message, sorted.  ``last`` has the previous poll
         of each process, and is updated.
         """
-        process = act.op.process
+        process = txn.op.process
         # Anomalies within one transaction are named "int-...", for internal.
-        expected = act.start
+        expected = txn.start
         prefix = ""
-        ops = (last.get(process, act.op), act.op)
-        for offset in (placed.offset for placed in act.polls):
+        ops = (last.get(process, txn.op), txn.op)
+        for offset in (record.offset for record in txn.polls):
             if offset is None:
                 expected = None
                 continue
             if expected is not None:
-                whose = f"process {process} was due to poll offset {expected} of {self._name}"
-                passed = known[bisect_left(known, expected) : bisect_left(known, offset)]
+                context = f"process {process} was due to poll offset {expected} of {self._name}"
+                gaps = known[bisect_left(known, expected) : bisect_left(known, offset)]
                 if offset < expected:
-                    text = f"{whose}, but went back and polled offset {offset}"
+                    text = f"{context}, but went back and polled offset {offset}"
                     yield self._anomaly(f"{prefix}nonmonotonic-poll", ops, text)
-                elif passed:
-                    skipped = [op for place in passed[:3] for op in self.at[place].values()]
-                    missed = ", ".join(self._value(next(iter(self.at[p]))) for p in passed[:3])
-                    text = f"{whose}, but jumped to offset {offset} and skipped {missed}"
+                elif gaps:
+                    skipped = [op for gap in gaps[:3] for op in self.by_offset[gap].values()]
+                    missed = ", ".join(
+                        self._describe(next(iter(self.by_offset[p]))) for p in gaps[:3]
+                    )
+                    text = f"{context}, but jumped to offset {offset} and skipped {missed}"
                     yield self._anomaly(f"{prefix}poll-skip", (*ops, *skipped), text)
             expected = offset + 1
             prefix = "int-"
-            ops = (act.op, act.op)
-        if act.polls:
-            last[process] = act.op
-        own = {placed.name for placed in act.sends}
-        for name in dict.fromkeys(placed.name for placed in act.polls if placed.name in own):
-            text = f"process {process} polled {self._value(name)} in the transaction that sent it"
-            yield self._anomaly("precommitted-read", (act.op,), text)
+            ops = (txn.op, txn.op)
+        if txn.polls:
+            last[process] = txn.op
+        own = {record.message_id for record in txn.sends}
+        for message_id in dict.fromkeys(
+            record.message_id for record in txn.polls if record.message_id in own
+        ):
+            text = f"process {process} polled {self._describe(message_id)} in the transaction that sent it"
+            yield self._anomaly("precommitted-read", (txn.op,), text)
 
     @property
     def _name(self) -> str:
         return f"log {describe_key(self.key)}"
 
-    def _value(self, name: Hashable) -> str:
-        return _message(self.messages[name])
+    def _describe(self, message_id: Hashable) -> str:
+        return _describe_message(self.messages[message_id])
 
     def _anomaly(self, kind: str, ops: Iterable[Op], text: str) -> Anomaly:
         ops = list({op.index: op for op in ops}.values())
         return anomaly(kind, _SOURCE, ops, text)
 
 
-def _message(message: _Message) -> str:
+def _describe_message(message: _Message) -> str:
     return f"message {describe_value(message.value)}"

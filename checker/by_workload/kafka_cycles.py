@@ -16,7 +16,7 @@ from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True)
-class Flow:
+class LogDependency:
     """A dependency: ``earlier`` must come before ``later``.
 
     ``why`` gives the reason: "process 2 polled 3 from x, sent by process 1".
@@ -29,46 +29,48 @@ class Flow:
     why: str
 
 
-def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
+def cycle_anomalies(dependencies: Iterable[LogDependency]) -> Iterator[Anomaly]:
     """Yield an anomaly with a short cycle for each group of mutually dependent transactions.
 
     If a group has cycles of write-write dependencies alone (G0), its other cycles are not reported.
     """
-    every = list(flows)
-    writes = [cycle for _, cycle in _components([flow for flow in every if flow.kind == "ww"])]
-    yield from map(_anomaly, writes)
-    covered = {flow.earlier.index for cycle in writes for flow in cycle}
-    for members, cycle in _components(every):
+    all_deps = list(dependencies)
+    ww_cycles = [cycle for _, cycle in _components([dep for dep in all_deps if dep.kind == "ww"])]
+    yield from map(_anomaly, ww_cycles)
+    covered = {dep.earlier.index for cycle in ww_cycles for dep in cycle}
+    for members, cycle in _components(all_deps):
         if covered.isdisjoint(members):
             yield _anomaly(cycle)
 
 
-def _components(flows: Iterable[Flow]) -> Iterator[tuple[set[int], list[Flow]]]:
+def _components(
+    dependencies: Iterable[LogDependency],
+) -> Iterator[tuple[set[int], list[LogDependency]]]:
     """Yield each group of mutually dependent operations, by their indices, with a short cycle."""
-    by_edge: dict[Edge, Flow] = {}
-    for flow in flows:
-        by_edge.setdefault((flow.earlier.index, flow.later.index), flow)
+    by_edge: dict[Edge, LogDependency] = {}
+    for dep in dependencies:
+        by_edge.setdefault((dep.earlier.index, dep.later.index), dep)
     for component in cyclic_components(list(by_edge)):
         yield {index for index, _ in component}, [by_edge[it] for it in shortest_cycle(component)]
 
 
-def _anomaly(way: Sequence[Flow]) -> Anomaly:
-    kind = "G0" if all(flow.kind == "ww" for flow in way) else "G1c"
+def _anomaly(cycle: Sequence[LogDependency]) -> Anomaly:
+    kind = "G0" if all(dep.kind == "ww" for dep in cycle) else "G1c"
     return Anomaly(
         kind=kind,
         source="Adya 1999, applied to logs",
-        evidence=tuple(sorted({flow.earlier.index for flow in way})),
-        explanation=f"{len(way)} transactions form a cycle, in which each must precede the next: "
-        + "; ".join(flow.why for flow in way[:3]),
-        details=tuple(describe_op(flow.earlier)[:200] for flow in way),
+        evidence=tuple(sorted({dep.earlier.index for dep in cycle})),
+        explanation=f"{len(cycle)} transactions form a cycle, in which each must precede the next: "
+        + "; ".join(dep.why for dep in cycle[:3]),
+        details=tuple(describe_op(dep.earlier)[:200] for dep in cycle),
         cycle=tuple(
             Dependency(
-                earlier=flow.earlier.index,
-                later=flow.later.index,
-                kind=flow.kind,
-                key=describe_key(flow.key),
-                why=flow.why,
+                earlier=dep.earlier.index,
+                later=dep.later.index,
+                kind=dep.kind,
+                key=describe_key(dep.key),
+                why=dep.why,
             )
-            for flow in way
+            for dep in cycle
         ),
     )

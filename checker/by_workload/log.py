@@ -16,18 +16,18 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import identity, value_of
+from hearsay.histories.values import value_from_key, value_key
 
 _SOURCE = "Herlihy & Wing 1990, for a log"
-_TERMS: Final = Terms.alike(_SOURCE, "appended", "unexpected-entry")
-EMPTY: Final = identity(None)
+_LABELS: Final = OriginLabels.with_one_kind(_SOURCE, "appended", "unexpected-entry")
+EMPTY: Final = value_key(None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class LogChecker:
     name: str = "log"
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        if any(_tells_offsets(op) for op in history.first_of_each_function()):
+        if any(_has_offsets(op) for op in history.first_of_each_function()):
             return KafkaChecker(atomic=True, name=self.name).check(history, budget)
         found: list[Anomaly] = []
         unread = acknowledged = 0
@@ -54,13 +54,13 @@ class LogChecker:
         for key, part in history.by_key().items():
             log = _Log(key)
             for op in part.ops:
-                log.take(op, tally)
-            found += log.wrong_reads()
-            found += log.wrong_batches()
-            tally.used += len(log.places) + len(log.empty)
-            lost, of_unknown_fate = log.lost_or_late()
+                log.record(op, tally)
+            found += log.check_reads()
+            found += log.check_batches()
+            tally.used += len(log.positions) + len(log.empty)
+            lost, unproven = log.lost_or_reordered()
             found += lost or log.lost_empty()
-            unread += of_unknown_fate
+            unread += unproven
             acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in log.appends)
         undecided = None
         if unread:
@@ -74,7 +74,7 @@ class LogChecker:
         return with_loss(verdict, count, acknowledged, "batches")
 
 
-def _tells_offsets(op: Op) -> bool:
+def _has_offsets(op: Op) -> bool:
     """Return whether the call sends or polls messages with offsets."""
     return isinstance(op.call, Txn) and any(isinstance(s, Send | Poll) for s in op.call.micro)
 
@@ -83,7 +83,7 @@ def _tells_offsets(op: Op) -> bool:
 class _Log:
     """One log, as its reads show it.
 
-    ``at`` maps each position to its entry and the first read that saw it. ``places`` maps each
+    ``by_position`` maps each position to its entry and the first read that saw it. ``positions`` maps each
     entry to its position. ``empty`` has the positions of the entries whose value is nil.
     """
 
@@ -91,14 +91,14 @@ class _Log:
     appends: list[tuple[Op, tuple[Hashable, ...]]] = field(default_factory=list)
     failed: list[tuple[Op, tuple[Hashable, ...]]] = field(default_factory=list)
     reads: list[tuple[Op, int, tuple[Value, ...]]] = field(default_factory=list)
-    at: dict[int, tuple[Hashable, Op]] = field(default_factory=dict)
-    places: dict[Hashable, int] = field(default_factory=dict)
+    by_position: dict[int, tuple[Hashable, Op]] = field(default_factory=dict)
+    positions: dict[Hashable, int] = field(default_factory=dict)
     empty: set[int] = field(default_factory=set)
 
-    def take(self, op: Op, tally: Tally) -> None:
+    def record(self, op: Op, tally: Tally) -> None:
         match op.call:
             case Txn(micro=micro):
-                batch = tuple(identity(step.element) for step in micro if isinstance(step, Append))
+                batch = tuple(value_key(step.element) for step in micro if isinstance(step, Append))
                 (self.failed if isinstance(op.outcome, Failed) else self.appends).append(
                     (op, batch)
                 )
@@ -113,79 +113,87 @@ class _Log:
             case _:
                 tally.left_out["calls other than appends and reads"] += 1
 
-    def wrong_reads(self) -> Iterator[Anomaly]:
+    def check_reads(self) -> Iterator[Anomaly]:
         """Report reads that contradict each other, or show a duplicated or invented entry.
 
         This also records the position of each entry, which the other checks need.
         """
-        attempted = Counter(name for _, batch in self.appends for name in batch)
+        attempted = Counter(entry_id for _, batch in self.appends for entry_id in batch)
         senders: dict[Hashable, list[Op]] = {}
         for op, batch in (*self.appends, *self.failed):
-            for name in batch:
-                senders.setdefault(name, []).append(op)
-        for op, gone, values in self.reads:
-            for place, value in enumerate(values, start=gone):
-                name = identity(value)
-                known, by = self.at.setdefault(place, (name, op))
-                if known != name:
+            for entry_id in batch:
+                senders.setdefault(entry_id, []).append(op)
+        for op, first_position, values in self.reads:
+            for position, value in enumerate(values, start=first_position):
+                entry_id = value_key(value)
+                known, first_read = self.by_position.setdefault(position, (entry_id, op))
+                if known != entry_id:
                     text = (
-                        f"entry {place} of {describe_key(self.key)} differs between two reads:"
-                        f" {describe_value(value_of(known))} in one, {describe_value(value)} in the"
+                        f"entry {position} of {describe_key(self.key)} differs between two reads:"
+                        f" {describe_value(value_from_key(known))} in one, {describe_value(value)} in the"
                         " other"
                     )
-                    yield self._anomaly("diverging-logs", (by, op), text, value_of(known), value)
+                    yield self._anomaly(
+                        "diverging-logs", (first_read, op), text, value_from_key(known), value
+                    )
                     break
-                if name == EMPTY:
-                    self.empty.add(place)
-                    if by is op and len(self.empty) > attempted[EMPTY]:
+                if entry_id == EMPTY:
+                    self.empty.add(position)
+                    if first_read is op and len(self.empty) > attempted[EMPTY]:
                         what = "more empty (nil) entries than were appended"
                         text = f"{describe_key(self.key)} has {what}"
                         yield self._anomaly("unexpected-entry", (op,), text)
                     continue
-                if self.places.setdefault(name, place) != place:
+                if self.positions.setdefault(entry_id, position) != position:
                     text = (
                         f"{describe_value(value)} is in {describe_key(self.key)} twice, "
-                        f"as entry {self.places[name]} and as entry {place}"
+                        f"as entry {self.positions[entry_id]} and as entry {position}"
                     )
                     yield self._anomaly("duplicated-entry", (op,), text, value)
                     break
                 # The first read to begin need not be the first to end.
-                if by is op or op.completed < by.completed:
+                if first_read is op or op.completed < first_read.completed:
                     seen = f"{describe_value(value)} was read from {describe_key(self.key)}"
                     yield from filter(
-                        None, [without_origin(op, senders.get(name, ()), seen, _TERMS, value)]
+                        None, [check_origin(op, senders.get(entry_id, ()), seen, _LABELS, value)]
                     )
 
-    def wrong_batches(self) -> Iterator[Anomaly]:
+    def check_batches(self) -> Iterator[Anomaly]:
         """Report batches whose entries are partly missing from the log, or not consecutive."""
         for op, batch in self.appends:
-            named = [(offset, name) for offset, name in enumerate(batch) if name != EMPTY]
+            non_empty = [
+                (offset, entry_id) for offset, entry_id in enumerate(batch) if entry_id != EMPTY
+            ]
             # Each entry implies where its batch begins, and all must agree.
-            begins = [self.places[name] - offset for offset, name in named if name in self.places]
-            if not begins:
+            starts = [
+                self.positions[entry_id] - offset
+                for offset, entry_id in non_empty
+                if entry_id in self.positions
+            ]
+            if not starts:
                 continue
             # The log may have discarded the first entries before anybody read them.
-            while begins[0] >= 0 and begins[0] + named[0][0] not in self.at:
-                del named[0]
-            if begins == [begins[0]] * len(named):
+            while starts[0] >= 0 and starts[0] + non_empty[0][0] not in self.by_position:
+                del non_empty[0]
+            if starts == [starts[0]] * len(non_empty):
                 continue
             text = f"a batch of {len(batch)} entries is not contiguous in {describe_key(self.key)}"
             yield self._anomaly("torn-batch", (op,), text)
 
     @property
-    def _end(self) -> int:
+    def _prefix_length(self) -> int:
         """Return the length of the log's prefix that was read without a gap."""
         end = 0
-        while end in self.at:
+        while end in self.by_position:
             end += 1
         return end
 
-    def lost_or_late(self) -> tuple[list[Anomaly], int]:
+    def lost_or_reordered(self) -> tuple[list[Anomaly], int]:
         """Return anomalies for lost or reordered batches, and a count of undecided batches.
 
         A batch is undecided if it was acknowledged and never read, but is not proven to be lost.
         """
-        end = self._end
+        end = self._prefix_length
         acknowledged = sorted(
             (
                 (op, batch)
@@ -203,21 +211,25 @@ class _Log:
         ended = 0
         for op, batch in self.appends:  # In the order in which they were sent.
             while ended < len(acknowledged) and acknowledged[ended][0].completed < op.invoked:
-                before, names = acknowledged[ended]
-                place = max((self.places.get(name, -1) for name in names), default=-1)
-                if place < 0:
+                before, entry_ids = acknowledged[ended]
+                position = max(
+                    (self.positions.get(entry_id, -1) for entry_id in entry_ids), default=-1
+                )
+                if position < 0:
                     missing.append(before)
-                elif last is None or place > last[0]:
-                    last = place, before
+                elif last is None or position > last[0]:
+                    last = position, before
                 ended += 1
-            seen = [self.places[name] for name in batch if name in self.places]
+            seen = [self.positions[entry_id] for entry_id in batch if entry_id in self.positions]
             if not seen:
                 if batch.count(EMPTY) < len(batch) and isinstance(op.outcome, Ok):
                     own_missing.setdefault(op.process, []).append(op)
                 continue
             # A process's own last batch came before, even if it ended just as this one began.
-            due = (each for each in (last, own_last.get(op.session)) if each is not None)
-            overtaken = next((before for place, before in due if place > min(seen)), None)
+            preceding = (each for each in (last, own_last.get(op.session)) if each is not None)
+            overtaken = next(
+                (before for position, before in preceding if position > min(seen)), None
+            )
             own_last[op.process] = max(seen), op
             if overtaken is not None:
                 text = (
@@ -228,10 +240,12 @@ class _Log:
                 # The log was read without a gap up to this batch, so earlier batches that are
                 # missing from it are lost.
                 for one in (*missing, *own_missing.pop(op.session, ())):
-                    lost.setdefault(one.index, self._lost(one, op))
+                    lost.setdefault(one.index, self._lost_anomaly(one, op))
                 missing = []
         rest = acknowledged[ended:]
-        unseen = [op for op, batch in rest if not any(name in self.places for name in batch)]
+        unseen = [
+            op for op, batch in rest if not any(entry_id in self.positions for entry_id in batch)
+        ]
         return [*found, *lost.values()], sum(op.index not in lost for op in (*missing, *unseen))
 
     def lost_empty(self) -> Iterator[Anomaly]:
@@ -241,19 +255,21 @@ class _Log:
         before the append of "x" began, and a read saw "x". Then all reads together must show at
         least 3 empty entries.
         """
-        end = self._end
-        read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]
-        due = [
+        end = self._prefix_length
+        read = [
+            op for op, sent in self.appends if any(self.positions.get(n, end) < end for n in sent)
+        ]
+        preceding = [
             op
             for op, batch in self.appends
             if read and precedes(op, read[-1])
             for _ in range(batch.count(EMPTY))
         ]
-        if len(due) > len(self.empty):
+        if len(preceding) > len(self.empty):
             text = f"an acknowledged empty (nil) entry is missing from {describe_key(self.key)}"
-            yield self._anomaly("lost-entry", (*due, read[-1]), text)
+            yield self._anomaly("lost-entry", (*preceding, read[-1]), text)
 
-    def _lost(self, op: Op, later: Op) -> Anomaly:
+    def _lost_anomaly(self, op: Op, later: Op) -> Anomaly:
         text = (
             f"{describe_key(self.key)} lacks an acknowledged batch of process {op.process}, "
             f"but has a batch that process {later.process} sent later"

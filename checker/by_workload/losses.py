@@ -8,7 +8,7 @@ from itertools import islice
 from typing import Final, Literal, TypeAlias
 
 from hearsay.checker.by_workload.answers import anomaly, elements_of
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, leaving_out, with_loss
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_left_out, with_loss
 from hearsay.histories.call import (
     Add,
     Append,
@@ -18,7 +18,7 @@ from hearsay.histories.call import (
     Enqueue,
     Failed,
     Increment,
-    Micro,
+    MicroOp,
     Ok,
     Poll,
     Put,
@@ -27,11 +27,11 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.ending import final_reads, has_ending, steps_of, values_read
+from hearsay.histories.ending import final_reads, marks_final_reads, steps_of, values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
-from hearsay.histories.values import identity, same
+from hearsay.histories.values import strict_equal, value_key
 
 _CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
@@ -60,7 +60,7 @@ def with_losses(
     """
     if in_real_time and not isinstance(verdict, Invalid):
         return verdict
-    is_ending_known = has_ending(history)
+    is_ending_known = marks_final_reads(history)
     if not is_ending_known and not in_real_time:
         return verdict
     lost: list[tuple[str, Op, Op]] = []
@@ -68,28 +68,28 @@ def with_losses(
     order = "real time" if in_real_time else order
     count = acknowledged = 0
     nouns: dict[str, None] = {}
-    for key, each in _objects(history, in_sessions=order == "session").items():
-        is_collection = each.consists_of(Add, Append)
+    for key, key_history in _key_histories(history, in_sessions=order == "session").items():
+        is_collection = key_history.consists_of(Add, Append)
         if not is_collection and not is_ending_known:
             continue  # A register's last read in such a file may be just one more stale read.
         finals = final_reads(
-            (op for op, _ in each.reads.values()), history, is_ending_known=is_ending_known
+            (op for op, _ in key_history.reads.values()), history, are_marked=is_ending_known
         )
-        seen = [each.reads[op.index] for op in finals]
+        final_values = [key_history.reads[op.index] for op in finals]
         if is_collection:
-            noun = "additions" if each.consists_of(Add) else "appends"
-            missed = list(each.missing_elements(seen))
-        elif each.consists_of(Increment):
+            noun = "additions" if key_history.consists_of(Add) else "appends"
+            missed = list(key_history.missing_elements(final_values))
+        elif key_history.consists_of(Increment):
             noun = "increments"
-            missed = each.missing_increments(seen)
-        elif each.consists_of(Write, CompareAndSet, Put):
+            missed = key_history.missing_increments(final_values)
+        elif key_history.consists_of(Write, CompareAndSet, Put):
             noun = "writes"
-            missed = list(each.missing_writes(seen, order))
-            diverged += each.divergence(key, seen)
+            missed = list(key_history.missing_writes(final_values, order))
+            diverged += key_history.divergence(key, final_values)
         else:
             continue
         nouns[noun] = None
-        acknowledged += len(each.acknowledged())
+        acknowledged += len(key_history.acknowledged())
         count += len(missed)
         lost += [(key, change, read) for change, read in missed[: SHOWN_MAX - len(lost)]]
     if (count or diverged) and not isinstance(verdict, Invalid):
@@ -128,133 +128,143 @@ def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
     # Some workloads store nothing that could be read at the end.
     count = len(unread - read) if has_tried else 0
     reason = "written keys without a final read"
-    return leaving_out(verdict, ((reason, count),)) if count else verdict
+    return with_left_out(verdict, ((reason, count),)) if count else verdict
 
 
-_Seen = Sequence[tuple[Op, Value]]
+_FinalReads = Sequence[tuple[Op, Value]]
 """The final reads of one key, each with the value that it returned."""
 
 
 @dataclass(slots=True)
-class _Object:
+class _KeyHistory:
     """The calls on one key: the steps that may have changed it, and its late reads by index.
 
     ``overwrites`` has, for the identity of a value, the writes whose clients knew of that value.
     """
 
     initial: Value
-    changes: list[tuple[Op, Call | Micro]] = field(default_factory=list)
+    changes: list[tuple[Op, Call | MicroOp]] = field(default_factory=list)
     reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
     overwrites: dict[Hashable, list[tuple[Op, Value]]] = field(default_factory=dict)
 
     def consists_of(self, *kinds: type) -> bool:
         return bool(self.changes) and all(isinstance(step, kinds) for _, step in self.changes)
 
-    def acknowledged(self) -> list[tuple[Op, Call | Micro]]:
+    def acknowledged(self) -> list[tuple[Op, Call | MicroOp]]:
         return [(op, step) for op, step in self.changes if isinstance(op.outcome, Ok)]
 
-    def missing_elements(self, seen: _Seen) -> Iterator[tuple[Op, Op]]:
+    def missing_elements(self, final_values: _FinalReads) -> Iterator[tuple[Op, Op]]:
         """Yield (addition, final read) for each acknowledged element that such a read lacks."""
-        shown = [
-            (read, set(map(identity, elements_of(value))))
-            for read, value in seen
+        read_sets = [
+            (read, set(map(value_key, elements_of(value))))
+            for read, value in final_values
             if isinstance(value, tuple | None)  # Appends to a text have no elements.
         ]
         for op, step in self.acknowledged():
-            name = identity(_written(step))
-            lacking = (read for read, names in shown if name not in names and precedes(op, read))
+            value_id = value_key(_written_value(step))
+            lacking = (
+                read
+                for read, value_ids in read_sets
+                if value_id not in value_ids and precedes(op, read)
+            )
             if (read := next(lacking, None)) is not None:
                 yield op, read
 
-    def missing_increments(self, seen: _Seen) -> list[tuple[Op, Op]]:
+    def missing_increments(self, final_values: _FinalReads) -> list[tuple[Op, Op]]:
         """Return the fewest increments whose loss explains the lowest final read, each with it."""
         steps = [(op, step.by) for op, step in self.changes if isinstance(step, Increment)]
         start = self.initial if isinstance(self.initial, int) else 0
-        most: list[tuple[Op, Op]] = []
-        for read, value in seen:
+        worst: list[tuple[Op, Op]] = []
+        for read, value in final_values:
             if not isinstance(value, int | None):
                 continue
-            due = [(op, by) for op, by in steps if by > 0 and _is_due(op, read)]
-            least = start + sum(by for _, by in due) + sum(by for _, by in steps if by < 0)
-            short = least - (value or 0)
+            acked = [(op, by) for op, by in steps if by > 0 and _acked_before(op, read)]
+            lower_bound = start + sum(by for _, by in acked) + sum(by for _, by in steps if by < 0)
+            deficit = lower_bound - (value or 0)
             missed = []
-            for op, by in sorted(due, key=lambda each: -each[1]):
-                if short > 0:
+            for op, by in sorted(acked, key=lambda each: -each[1]):
+                if deficit > 0:
                     missed.append((op, read))
-                    short -= by
-            most = max(most, missed, key=len)
-        return most
+                    deficit -= by
+            worst = max(worst, missed, key=len)
+        return worst
 
-    def missing_writes(self, seen: _Seen, order: WriteOrder) -> Iterator[tuple[Op, Op]]:
+    def missing_writes(
+        self, final_values: _FinalReads, order: WriteOrder
+    ) -> Iterator[tuple[Op, Op]]:
         """Yield (write, final read) for each acknowledged write that is newer than such a read."""
         writers = self._writers()
         origins = [
-            (read, writers.get(identity(value), []), self._later_than(value, writers))
-            for read, value in seen
-            if identity(value) in writers or self._is_initial(value)
+            (read, writers.get(value_key(value), []), self._overwriters(value, writers))
+            for read, value in final_values
+            if value_key(value) in writers or self._is_initial(value)
         ]
         for op, _ in self.acknowledged():
             for read, sources, later in origins:
                 if precedes(op, read) and (
                     not sources
                     or op.index in later
-                    or (order == "real time" and all(_is_due(each, op) for each in sources))
+                    or (order == "real time" and all(_acked_before(each, op) for each in sources))
                 ):
                     yield op, read
                     break
 
-    def divergence(self, key: str, seen: _Seen) -> Iterator[Anomaly]:
+    def divergence(self, key: str, final_values: _FinalReads) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""
         writers = self._writers()
         settled = {
-            identity(value): (read, value)
-            for read, value in seen
-            if (sources := writers.get(identity(value)))
-            and all(_is_due(op, other) for op in sources for other, _ in seen)
+            value_key(value): (read, value)
+            for read, value in final_values
+            if (sources := writers.get(value_key(value)))
+            and all(_acked_before(op, other) for op in sources for other, _ in final_values)
         }
         if len(settled) > 1:
             (one, this), (other, that), *_ = settled.values()
             yield anomaly(
                 "lasting-divergence",
                 "Jepsen, final reads",
-                (writers[identity(this)][-1], writers[identity(that)][-1], one, other),
-                f"the final reads of {describe_key(key)} disagree: {_reader(one)} read"
-                f" {describe_value(this)}, and {_reader(other)} read {describe_value(that)}",
+                (writers[value_key(this)][-1], writers[value_key(that)][-1], one, other),
+                f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
+                f" {describe_value(this)}, and {_describe_reader(other)} read {describe_value(that)}",
             )
 
     def _is_initial(self, value: Value) -> bool:
-        return value is None or same(value, self.initial)
+        return value is None or strict_equal(value, self.initial)
 
     def _writers(self) -> dict[Hashable, list[Op]]:
         writers: dict[Hashable, list[Op]] = {}
         for op, step in self.changes:
-            writers.setdefault(identity(_written(step)), []).append(op)
+            writers.setdefault(value_key(_written_value(step)), []).append(op)
         return writers
 
-    def _later_than(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
+    def _overwriters(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
         """Return the indices of the writes that overwrote ``value``, directly or through others."""
         later: set[int] = set()
         todo = [value]
         done = set()
         while todo:
-            name = identity(value := todo.pop())
+            value_id = value_key(value := todo.pop())
             # A value with several origins does not show which of them was overwritten.
-            if name not in done and len(writers.get(name, ())) == 1 and not self._is_initial(value):
-                done.add(name)
-                for op, written in self.overwrites.get(name, ()):
+            if (
+                value_id not in done
+                and len(writers.get(value_id, ())) == 1
+                and not self._is_initial(value)
+            ):
+                done.add(value_id)
+                for op, written in self.overwrites.get(value_id, ()):
                     later.add(op.index)
                     todo.append(written)
         return later
 
 
-def _objects(history: History, *, in_sessions: bool) -> dict[str, _Object]:
-    objects: dict[str, _Object] = {}
+def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHistory]:
+    objects: dict[str, _KeyHistory] = {}
     # Without ``calls``, the history's own first operations have built the initial state.
     initial = history.initial.contents if history.initial.calls else {}
 
-    def at(key: str) -> _Object:
+    def at(key: str) -> _KeyHistory:
         if key not in objects:
-            objects[key] = _Object(initial.get(key))
+            objects[key] = _KeyHistory(initial.get(key))
         return objects[key]
 
     known: dict[tuple[int, str], list[Value]] = {}  # Since a session's last write to a key.
@@ -275,32 +285,32 @@ def _objects(history: History, *, in_sessions: bool) -> dict[str, _Object]:
             if type(step) is Write or type(step) is CompareAndSet:
                 older = known.get((op.process, step.key), [])
                 for value in [step.expected, *older] if type(step) is CompareAndSet else older:
-                    later = at(step.key).overwrites.setdefault(identity(value), [])
-                    later.append((op, _written(step)))
-                known[op.process, step.key] = [_written(step)]
+                    later = at(step.key).overwrites.setdefault(value_key(value), [])
+                    later.append((op, _written_value(step)))
+                known[op.process, step.key] = [_written_value(step)]
     return objects
 
 
-def _reader(read: Op) -> str:
+def _describe_reader(read: Op) -> str:
     return f"process {read.process}" + (f" at {read.node}" if read.node else "")
 
 
 def _had_no_effect(op: Op) -> bool:
     match op.call, op.outcome:
-        case CompareAndSet(expected=expected), Ok(values=(held,)):
-            return not same(held, expected)
+        case CompareAndSet(expected=expected), Ok(values=(actual,)):
+            return not strict_equal(actual, expected)
         case Put(), Ok(values=values):
             return values != (True,)
         case _:
             return isinstance(op.outcome, Failed)
 
 
-def _is_due(change: Op, later: Op) -> bool:
+def _acked_before(change: Op, later: Op) -> bool:
     """Return whether ``change`` was acknowledged before ``later`` began."""
     return isinstance(change.outcome, Ok) and precedes(change, later)
 
 
-def _written(step: Call | Micro) -> Value:
+def _written_value(step: Call | MicroOp) -> Value:
     match step:
         case Write(value=value) | Put(value=value) | CompareAndSet(replacement=value):
             return value

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
+from hearsay.checker.by_workload.answers import Tally, anomaly, snapshots, values_by_key
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import reads_without_origin
 from hearsay.checker.causes import Cause
@@ -18,7 +18,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op, precedes
 from hearsay.histories.quantities import format_count
-from hearsay.histories.values import identity, same
+from hearsay.histories.values import strict_equal, value_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class LongForkChecker:
         tally = Tally("snapshots")
         groups: dict[frozenset[str], list[tuple[Mapping[str, Value], Op]]] = {}
         for op, pairs in snapshots(history, tally):
-            if (seen := by_key_of(pairs, tally)) is None:
+            if (seen := values_by_key(pairs, tally)) is None:
                 continue
             if len(seen) < 2:
                 tally.left_out["reads of fewer than two keys"] += 1
@@ -48,10 +48,10 @@ class LongForkChecker:
             if len(group) > 1:
                 tally.used += sum(observes(op.call, op.outcome) for _, op in group)
             else:
-                tally.compare(1)
-        found = [fork for group in groups.values() if (fork := _fork(group)) is not None]
+                tally.record_compared(1)
+        found = [fork for group in groups.values() if (fork := _find_long_fork(group)) is not None]
         found += reads_without_origin(history)
-        if not found and (key := _changed(groups.values())) is not None:
+        if not found and (key := _find_rewritten_key(groups.values())) is not None:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"{describe_key(key)} had two values, but this check needs keys that are written "
@@ -63,10 +63,10 @@ class LongForkChecker:
 
 def _shows_write(history: History, key: str, value: Value) -> bool:
     """Return whether a key that was read as ``value`` had left its initial state."""
-    return value is not None and not same(value, history.initial.contents.get(key))
+    return value is not None and not strict_equal(value, history.initial.contents.get(key))
 
 
-def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
+def _find_long_fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
     """Return a long-fork anomaly if two multi-key reads each saw a write that the other missed.
 
     It is enough to sort the reads by the number of writes seen, and to compare neighbours.
@@ -86,7 +86,7 @@ def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
     return None
 
 
-def _changed(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | None:
+def _find_rewritten_key(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | None:
     """Return a key that was read with two different values, or None if there is no such key.
 
     ``groups`` has lists of reads, each read as (its values by key, its op). The grouping is
@@ -96,7 +96,7 @@ def _changed(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | No
     for group in groups:
         for present, _ in group:
             for key, value in present.items():
-                if not same(values.setdefault(key, value), value):
+                if not strict_equal(values.setdefault(key, value), value):
                     return key
     return None
 
@@ -152,51 +152,53 @@ class CausalReverseChecker:
         writes = _Writes(history)
         found = list(reads_without_origin(history))
         tally = Tally("reads that saw writes")
-        for op, seen, asked in _reads(history, tally):
-            there = [write for name in seen if (write := writes.of.get(name)) is not None]
-            tally.used += bool(there)
-            if pair := writes.find_missed(there, set(seen), asked):
-                found.append(_reversed(op, *pair))
-        note = format_count(len(writes.of), "write")
+        for op, seen, requested in _reads(history, tally):
+            visible = [
+                write for write_id in seen if (write := writes.by_id.get(write_id)) is not None
+            ]
+            tally.used += bool(visible)
+            if pair := writes.find_missed(visible, set(seen), requested):
+                found.append(_causal_reverse_anomaly(op, *pair))
+        note = format_count(len(writes.by_id), "write")
         return with_losses(conclude(found, tally.count_observations(history), note), history)
 
 
-_Name: TypeAlias = tuple[str, Hashable]
+_WriteId: TypeAlias = tuple[str, Hashable]
 """A key, and a value that was written to it or read from it."""
 
 
 class _Writes:
-    """The writes that did not fail; ``of`` maps each (key, value) pair to its write."""
+    """The writes that did not fail; ``by_id`` maps each (key, value) pair to its write."""
 
     def __init__(self, history: History) -> None:
-        self.of: dict[_Name, Op] = {}
-        self._acknowledged: dict[str, list[tuple[_Name, Op]]] = {}
+        self.by_id: dict[_WriteId, Op] = {}
+        self._acknowledged: dict[str, list[tuple[_WriteId, Op]]] = {}
         for op in history.ops:
             if not isinstance(op.outcome, Failed):
-                for name in _written(op.call):
-                    self.of.setdefault(name, op)
+                for write_id in _write_ids(op.call):
+                    self.by_id.setdefault(write_id, op)
                     if isinstance(op.outcome, Ok):
-                        self._acknowledged.setdefault(name[0], []).append((name, op))
+                        self._acknowledged.setdefault(write_id[0], []).append((write_id, op))
 
     def find_missed(
-        self, there: list[Op], seen: set[_Name], asked: KeysRead
+        self, visible: list[Op], seen: set[_WriteId], requested: KeysRead
     ) -> tuple[Op, Op] | None:
         """Return a write that one read missed and a later one that it saw, if there are any.
 
-        A read that saw the writes ``there`` must also see every write that precedes one of
-        them. The read requested the keys in ``asked``, and returned the (key, value) pairs in
+        A read that saw the writes ``visible`` must also see every write that precedes one of
+        them. The read requested the keys in ``requested``, and returned the (key, value) pairs in
         ``seen``. If the read shows only one value per key, a write of x counts as missed only if
         the read found no value for x at all.
         """
-        if not there:
+        if not visible:
             return None
         keys_seen = {key for key, _ in seen}
-        there = sorted(there, key=lambda write: write.index)
-        latest_of = {write.session: write for write in there}
-        for key in asked.keys:
-            for name, write in self._acknowledged.get(key, ()):
-                if name not in seen and (asked.all_values or key not in keys_seen):
-                    for later in (there[-1], latest_of.get(write.process, there[-1])):
+        visible = sorted(visible, key=lambda write: write.index)
+        latest_of = {write.session: write for write in visible}
+        for key in requested.keys:
+            for write_id, write in self._acknowledged.get(key, ()):
+                if write_id not in seen and (requested.all_values or key not in keys_seen):
+                    for later in (visible[-1], latest_of.get(write.process, visible[-1])):
                         if precedes(write, later):
                             return write, later
         return None
@@ -212,35 +214,35 @@ class KeysRead(NamedTuple):
     all_values: bool
 
 
-def _written(call: Call) -> list[_Name]:
+def _write_ids(call: Call) -> list[_WriteId]:
     match call:
         case Write(value=value) | Add(element=value) | Append(element=value):
-            return [(call.key, identity(value))]
+            return [(call.key, value_key(value))]
         case Txn(micro=micro):
-            return [(step.key, identity(step.value)) for step in micro if isinstance(step, Write)]
+            return [(step.key, value_key(step.value)) for step in micro if isinstance(step, Write)]
         case _:
             return []
 
 
-def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], KeysRead]]:
+def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_WriteId], KeysRead]]:
     """Yield (read, the (key, value) pairs that it saw, the keys it asked for) for each ok read."""
     for op, pairs in snapshots(history, tally):
         keys = tuple(key for key, _ in pairs)
         if isinstance(op.call, Txn):
-            names = [
-                (key, identity(value)) for key, value in pairs if _shows_write(history, key, value)
+            write_ids = [
+                (key, value_key(value)) for key, value in pairs if _shows_write(history, key, value)
             ]
-            yield op, names, KeysRead(keys, all_values=False)
+            yield op, write_ids, KeysRead(keys, all_values=False)
             continue
         ((key, value),) = pairs
         if value is None or isinstance(value, tuple):
-            names = [(key, identity(each)) for each in value or ()]
-            yield op, names, KeysRead(keys, all_values=True)
+            write_ids = [(key, value_key(each)) for each in value or ()]
+            yield op, write_ids, KeysRead(keys, all_values=True)
         else:
             tally.left_out["reads that returned one value instead of a collection"] += 1
 
 
-def _reversed(op: Op, missed: Op, latest: Op) -> Anomaly:
+def _causal_reverse_anomaly(op: Op, missed: Op, latest: Op) -> Anomaly:
     return anomaly(
         "causal-reverse",
         "Jepsen, causal-reverse",

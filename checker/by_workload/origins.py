@@ -6,49 +6,51 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.checker.by_workload.answers import anomaly, elements_of, names_of
+from hearsay.checker.by_workload.answers import anomaly, elements_of, identities_of
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Value, Write
 from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import quick_identity
+from hearsay.histories.values import fast_value_key
 
 
-class Terms(NamedTuple):
+class OriginLabels(NamedTuple):
     """The words of one workload for reads without an origin.
 
     Attributes:
         source: The publication or test that defines the anomalies.
-        wrote: The verb for a write, in the past tense.
+        verb: The verb for a write, in the past tense.
         unwritten, failed, early: The kinds of anomaly for a value that nobody wrote, for one whose
             write failed, and for one that was read before its write began.
     """
 
     source: str
-    wrote: str
+    verb: str
     unwritten: str
     failed: str
     early: str
 
     @classmethod
-    def alike(cls, source: str, wrote: str, kind: str) -> Terms:
+    def with_one_kind(cls, source: str, wrote: str, kind: str) -> OriginLabels:
         """Return the terms of a workload that has one kind for all three cases."""
         return cls(source, wrote, kind, kind, kind)
 
 
-REGISTERS: Final = Terms("Adya 1999", "wrote", "thin-air-read", "G1a", "premature-read")
+REGISTER_LABELS: Final = OriginLabels(
+    "Adya 1999", "wrote", "thin-air-read", "G1a", "premature-read"
+)
 
 
-def without_origin(
-    read: Op, writes: Sequence[Op], seen: str, terms: Terms, *elements: Value
+def check_origin(
+    read: Op, writes: Sequence[Op], description: str, labels: OriginLabels, *elements: Value
 ) -> Anomaly | None:
     """Return an anomaly unless one of ``writes`` can be the origin of what ``read`` saw.
 
     Args:
         writes: All operations that tried to write that value, whatever their outcome.
-        seen: A clause that says what was seen: "3 is in s".
+        description: A clause that says what was seen: "3 is in s".
         elements: What was seen, if it is an element of a collection.
     """
     possible = [write for write in writes if not isinstance(write.outcome, Failed)]
@@ -56,22 +58,24 @@ def without_origin(
         return None
     ops: tuple[Op, ...]
     if possible:
-        kind = terms.early
+        kind = labels.early
         ops = (read, possible[0])
-        text = f" before anybody {terms.wrote} it"
+        text = f" before anybody {labels.verb} it"
     elif writes:
-        call = f"the call by which process {writes[0].process} {terms.wrote} it"
-        kind = terms.failed
+        call = f"the call by which process {writes[0].process} {labels.verb} it"
+        kind = labels.failed
         ops = (writes[0], read)
         text = f", although {call} had failed"
     else:
-        kind = terms.unwritten
+        kind = labels.unwritten
         ops = (read,)
-        text = f", but nobody {terms.wrote} it"
-    return anomaly(kind, terms.source, ops, seen + text, elements=elements)
+        text = f", but nobody {labels.verb} it"
+    return anomaly(kind, labels.source, ops, description + text, elements=elements)
 
 
-def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator[Anomaly]:
+def reads_without_origin(
+    history: History, labels: OriginLabels = REGISTER_LABELS
+) -> Iterator[Anomaly]:
     """Yield an anomaly for each value, or element of a collection, that was read without origin.
 
     Only the read that completed first is reported for each. Cost: O(values written and read).
@@ -83,7 +87,7 @@ def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator
         for step in steps_of(op.call):
             match step:
                 case Write(value=value) | Add(element=value) | Append(element=value):
-                    writes.setdefault((step.key, quick_identity(value)), []).append(op)
+                    writes.setdefault((step.key, fast_value_key(value)), []).append(op)
                 case Read():
                     keys.append(step.key)
                 case _:
@@ -91,17 +95,19 @@ def reads_without_origin(history: History, terms: Terms = REGISTERS) -> Iterator
         if keys and isinstance(op.outcome, Ok):
             reads.append((op, keys))
     checked = defaultdict[str, set[Hashable]](set)
-    for key, held in history.initial.contents.items():
-        checked[key].update(names_of(elements_of(held)))
+    for key, initial in history.initial.contents.items():
+        checked[key].update(identities_of(elements_of(initial)))
     for op, keys in sorted(reads, key=lambda read: read[0].completed):
         assert isinstance(op.outcome, Ok)
         for key, answer in zip(keys, op.outcome.values, strict=True):
             known = checked[key]
             elements = elements_of(answer)
-            for name, element in zip(names_of(elements), elements, strict=True):
-                if name in known:
+            for element_id, element in zip(identities_of(elements), elements, strict=True):
+                if element_id in known:
                     continue
-                known.add(name)
-                seen = f"{describe_value(element)} was read from {describe_key(key)}"
-                if wrong := without_origin(op, writes.get((key, name), ()), seen, terms, element):
-                    yield wrong
+                known.add(element_id)
+                description = f"{describe_value(element)} was read from {describe_key(key)}"
+                if violation := check_origin(
+                    op, writes.get((key, element_id), ()), description, labels, element
+                ):
+                    yield violation

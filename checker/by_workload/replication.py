@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.by_workload.answers import elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Append, Ok, Read, Value, Write
@@ -48,7 +48,7 @@ class ReplicationChecker:
         )
         is_shared = any(_sees_foreign_write(op, writers) for op in history.ops)
         first = None if is_shared else next(unshared, None)
-        return conclude([first] if first else [], answers_in(history))
+        return conclude([first] if first else [], count_observations(history))
 
 
 def _sees_foreign_write(op: Op, writers: dict[str, dict[Value, Op]]) -> bool:

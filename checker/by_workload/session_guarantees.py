@@ -21,11 +21,11 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import format_count
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 _SOURCE = "Terry et al. 1994"
 
-_BROKEN = {
+_EXPLANATIONS = {
     "monotonic-reads-violation": (
         "read {key} twice, but the second answer does not begin with the first"
     ),
@@ -47,22 +47,22 @@ _BROKEN = {
 class _Session:
     """The values that one process has read from a key and appended to it.
 
-    ``read`` is the process's longest read so far, with the elements that it returned. ``appended``
+    ``longest_read`` is the process's longest read so far, with the elements that it returned. ``appended``
     lists the process's acknowledged appends.
     """
 
-    read: tuple[Op, tuple[Hashable, ...]] | None = None
+    longest_read: tuple[Op, tuple[Hashable, ...]] | None = None
     appended: list[tuple[Op, Hashable]] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
-class _Appended:
-    """An append of the element ``name``, with what its process had read and appended before."""
+class _SessionAppend:
+    """An append of the element ``element_id``, with what its process had read and appended before."""
 
     op: Op
-    name: Hashable
-    read: tuple[Op, tuple[Hashable, ...]] | None
-    appended: tuple[tuple[Op, Hashable], ...]
+    element_id: Hashable
+    prior_read: tuple[Op, tuple[Hashable, ...]] | None
+    prior_appends: tuple[tuple[Op, Hashable], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,23 +84,25 @@ class SessionChecker:
         sessions = 0
         for key, part in history.by_key().items():
             reads: list[tuple[Op, tuple[Hashable, ...]]] = []
-            appends: list[_Appended] = []
+            appends: list[_SessionAppend] = []
             by_process: dict[int, _Session] = {}
             reported: set[tuple[str, int]] = set()
-            wrong = [*_broken_by_reads(part, by_process, reads, appends)]
-            if (twice := _repeated(appends)) is not None:
+            violations = [*_check_read_guarantees(part, by_process, reads, appends)]
+            if (duplicate := _find_duplicate_append(appends)) is not None:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
                     "two operations append the same element, so reads do not reveal which one "
-                    f"they saw; the second is {describe_op(twice)}",
+                    f"they saw; the second is {describe_op(duplicate)}",
                 )
             if len(reads) + len(appends) > 1:
                 tally.used += sum(observes(op.call, op.outcome) for op, _ in reads)
             else:
-                tally.compare(len(reads))
-            wrong += _broken_by_writes(_distinct(reads), appends)
-            wrong += _not_appended_once(reads, appends, _names(history.initial.contents.get(key)))
-            for kind, evidence in wrong:
+                tally.record_compared(len(reads))
+            violations += _check_write_guarantees(_non_prefix_reads(reads), appends)
+            violations += _check_elements(
+                reads, appends, _element_ids(history.initial.contents.get(key))
+            )
+            for kind, evidence in violations:
                 if (kind, evidence[-1].process) not in reported:
                     reported.add((kind, evidence[-1].process))
                     found.append(_anomaly(kind, key, evidence))
@@ -113,21 +115,21 @@ class SessionChecker:
         return with_losses(verdict, history)
 
 
-def _repeated(appends: Sequence[_Appended]) -> Op | None:
+def _find_duplicate_append(appends: Sequence[_SessionAppend]) -> Op | None:
     """Return an append whose element may also have been appended by another operation."""
-    names: set[Hashable] = set()
+    ids: set[Hashable] = set()
     for append in appends:
-        if append.name in names:
+        if append.element_id in ids:
             return append.op
-        names.add(append.name)
+        ids.add(append.element_id)
     return None
 
 
-def _broken_by_reads(
+def _check_read_guarantees(
     part: History,
     sessions: dict[int, _Session],
     reads: list[tuple[Op, tuple[Hashable, ...]]],
-    appends: list[_Appended],
+    appends: list[_SessionAppend],
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield (kind, evidence) for each violation of monotonic reads or read-your-writes.
 
@@ -138,73 +140,79 @@ def _broken_by_reads(
         session = sessions.setdefault(op.session, _Session())
         match op.call:
             case Read() if isinstance(op.outcome, Ok):
-                names = _names(op.outcome.values[0])
-                reads.append((op, names))
-                if session.read is not None and session.read[1] != names[: len(session.read[1])]:
-                    yield "monotonic-reads-violation", (session.read[0], op)
-                there = frozenset(names)
-                for own, name in session.appended:
-                    if name not in there:
+                ids = _element_ids(op.outcome.values[0])
+                reads.append((op, ids))
+                if (
+                    session.longest_read is not None
+                    and session.longest_read[1] != ids[: len(session.longest_read[1])]
+                ):
+                    yield "monotonic-reads-violation", (session.longest_read[0], op)
+                present = frozenset(ids)
+                for own, element_id in session.appended:
+                    if element_id not in present:
                         yield "read-your-writes-violation", (own, op)
                         break
-                if session.read is None or len(names) > len(session.read[1]):
-                    session.read = op, names
+                if session.longest_read is None or len(ids) > len(session.longest_read[1]):
+                    session.longest_read = op, ids
             case Append(element=element) if not isinstance(op.outcome, Failed):
-                name = identity(element)
-                appends.append(_Appended(op, name, session.read, tuple(session.appended)))
+                element_id = value_key(element)
+                appends.append(
+                    _SessionAppend(op, element_id, session.longest_read, tuple(session.appended))
+                )
                 if isinstance(op.outcome, Ok):
-                    session.appended.append((op, name))
+                    session.appended.append((op, element_id))
             case _:
                 pass
 
 
-def _broken_by_writes(
-    reads: Iterable[tuple[Op, tuple[Hashable, ...]]], appends: Sequence[_Appended]
+def _check_write_guarantees(
+    reads: Iterable[tuple[Op, tuple[Hashable, ...]]], appends: Sequence[_SessionAppend]
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield violations of monotonic writes and writes-follow-reads, with their evidence.
 
     A read by any process can reveal them.  The evidence ends with the append that is out of order.
     """
-    for reader, names in reads:
-        places: Mapping[Hashable, int] = {name: at for at, name in enumerate(names)}
+    for reader, ids in reads:
+        positions: Mapping[Hashable, int] = {element_id: at for at, element_id in enumerate(ids)}
         for append in appends:
-            place = places.get(append.name)
-            if place is None:
+            position = positions.get(append.element_id)
+            if position is None:
                 continue
-            for own, name in append.appended:
-                if places.get(name, place) >= place:
+            for own, element_id in append.prior_appends:
+                if positions.get(element_id, position) >= position:
                     yield "monotonic-writes-violation", (reader, own, append.op)
                     break
-            if append.read is not None and any(
-                places.get(name, place) >= place for name in append.read[1]
+            if append.prior_read is not None and any(
+                positions.get(element_id, position) >= position
+                for element_id in append.prior_read[1]
             ):
-                yield "writes-follow-reads-violation", (reader, append.read[0], append.op)
+                yield "writes-follow-reads-violation", (reader, append.prior_read[0], append.op)
 
 
-def _not_appended_once(
+def _check_elements(
     reads: Iterable[tuple[Op, tuple[Hashable, ...]]],
-    appends: Sequence[_Appended],
+    appends: Sequence[_SessionAppend],
     initial: tuple[Hashable, ...],
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield (kind, evidence) for each read that shows an element twice, or one not yet appended.
 
     Every read must begin with the elements ``initial``; only those after them were appended.
     """
-    begun: dict[Hashable, Nanos] = {}
+    invoked_at: dict[Hashable, Nanos] = {}
     for append in appends:
-        begun.setdefault(append.name, append.op.invoked)
-    for op, whole in reads:
-        if whole[: len(initial)] != initial:
+        invoked_at.setdefault(append.element_id, append.op.invoked)
+    for op, all_ids in reads:
+        if all_ids[: len(initial)] != initial:
             yield "lost-element", (op,)
             continue
-        names = whole[len(initial) :]
-        if any(begun.get(name, FOREVER) > op.completed for name in names):
+        ids = all_ids[len(initial) :]
+        if any(invoked_at.get(element_id, FOREVER) > op.completed for element_id in ids):
             yield "unexpected-element", (op,)
-        if len(set(names)) < len(names):
+        if len(set(ids)) < len(ids):
             yield "duplicated-element", (op,)
 
 
-def _distinct(
+def _non_prefix_reads(
     reads: Sequence[tuple[Op, tuple[Hashable, ...]]],
 ) -> Iterator[tuple[Op, tuple[Hashable, ...]]]:
     """Yield the read of the longest list, and each read whose list is not a prefix of that one."""
@@ -212,19 +220,19 @@ def _distinct(
         return
     longest = max(reads, key=lambda read: len(read[1]))
     yield longest
-    for op, names in reads:
-        if longest[1][: len(names)] != names:
-            yield op, names
+    for op, ids in reads:
+        if longest[1][: len(ids)] != ids:
+            yield op, ids
 
 
-def _names(value: Value) -> tuple[Hashable, ...]:
+def _element_ids(value: Value) -> tuple[Hashable, ...]:
     if value is None:
         return ()
-    return tuple(map(identity, value)) if isinstance(value, tuple) else (identity(value),)
+    return tuple(map(value_key, value)) if isinstance(value, tuple) else (value_key(value),)
 
 
 def _anomaly(kind: str, key: str, evidence: tuple[Op, ...]) -> Anomaly:
-    what = _BROKEN[kind].format(key=describe_key(key))
+    what = _EXPLANATIONS[kind].format(key=describe_key(key))
     return anomaly(
         kind,
         _SOURCE,

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Final
 
-from hearsay.checker.by_workload.answers import elements_of, names_of
+from hearsay.checker.by_workload.answers import elements_of, identities_of
 from hearsay.checker.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import quick_identity
+from hearsay.histories.values import fast_value_key
 
-MEASURES: Final[Mapping[str, str]] = {
+METRIC_DESCRIPTIONS: Final[Mapping[str, str]] = {
     STABLE_LATENCY_MEDIAN: "the median of the ms after which no read misses an element any more",
     STABLE_LATENCY_MAX: "the most ms after which no read misses an element any more",
 }
@@ -36,34 +36,36 @@ def stable_latencies(history: History) -> list[Metric]:
     latencies = sorted(each for part in history.by_key().values() for each in _latencies_ms(part))
     count = len(latencies)
     return [
-        Metric(name, latencies[min(count - 1, int(count * quantile))], "ms")
-        for name, quantile in _QUANTILES.items()
+        Metric(metric, latencies[min(count - 1, int(count * quantile))], "ms")
+        for metric, quantile in _QUANTILES.items()
         if latencies
     ]
 
 
 def _latencies_ms(part: History) -> Iterator[int]:
-    known: dict[Hashable, int] = {}
+    known_at_ns: dict[Hashable, int] = {}
     reads: list[tuple[Op, tuple[Hashable, ...]]] = []
     for op in part.ops:
         match op.call, op.outcome:
             case Add(element=element), outcome:
-                name = quick_identity(element)
+                element_id = fast_value_key(element)
                 acknowledged = op.completed if isinstance(outcome, Ok) else FOREVER
-                known[name] = min(known.get(name, FOREVER), acknowledged)
+                known_at_ns[element_id] = min(known_at_ns.get(element_id, FOREVER), acknowledged)
             case Read(), Ok(values=(value,)):
-                reads.append((op, names_of(elements_of(value))))
+                reads.append((op, identities_of(elements_of(value))))
             case _:
                 pass
-    unseen = set(known)
-    for read, names in sorted(reads, key=lambda each: each[0].completed):
-        for name in unseen.intersection(names):
-            known[name] = min(known[name], read.completed)
-            unseen.remove(name)
-    # Going back in time, ``held`` has the stable elements that every later read has.
-    held = {name for name in reads[-1][1] if name in known} if reads else set()
-    for read, names in reversed(reads):
-        for name in held.difference(names):
-            held.remove(name)
-            yield max(0, read.invoked + 1 - known[name]) // 1_000_000
-    yield from (0 for _ in held)
+    unseen = set(known_at_ns)
+    for read, ids in sorted(reads, key=lambda each: each[0].completed):
+        for element_id in unseen.intersection(ids):
+            known_at_ns[element_id] = min(known_at_ns[element_id], read.completed)
+            unseen.remove(element_id)
+    # Going back in time, ``stable`` has the stable elements that every later read has.
+    stable = (
+        {element_id for element_id in reads[-1][1] if element_id in known_at_ns} if reads else set()
+    )
+    for read, ids in reversed(reads):
+        for element_id in stable.difference(ids):
+            stable.remove(element_id)
+            yield max(0, read.invoked + 1 - known_at_ns[element_id]) // 1_000_000
+    yield from (0 for _ in stable)

@@ -13,17 +13,17 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
-from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import format_count, how_often
-from hearsay.histories.values import identity
+from hearsay.histories.quantities import format_count, format_times
+from hearsay.histories.values import value_key
 
-_TERMS: Final = Terms.alike("Jepsen, total-queue", "enqueued", "unexpected-element")
+_LABELS: Final = OriginLabels.with_one_kind("Jepsen, total-queue", "enqueued", "unexpected-element")
 _UNDRAINED: Final = "elements whose queue was not drained"
 
 
@@ -31,20 +31,20 @@ _UNDRAINED: Final = "elements whose queue was not drained"
 class _Element:
     """One element of a queue, with its enqueues and dequeues.
 
-    ``attempted`` lists the enqueues that did not fail, and ``failed`` the others. ``certain``
-    counts the acknowledged ones, and ``taken`` lists the dequeues that returned the element.
+    ``attempted`` lists the enqueues that did not fail, and ``failed`` the others. ``acknowledged``
+    counts the acknowledged ones, and ``dequeues`` lists the dequeues that returned the element.
     """
 
     value: Value
     attempted: list[Op] = field(default_factory=list)
     failed: list[Op] = field(default_factory=list)
-    certain: int = 0
-    taken: list[Op] = field(default_factory=list)
+    acknowledged: int = 0
+    dequeues: list[Op] = field(default_factory=list)
 
     @property
     def missing(self) -> int:
         """Return how many copies were certainly put in and never came out."""
-        return max(0, self.certain - len(self.taken))
+        return max(0, self.acknowledged - len(self.dequeues))
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,33 +68,33 @@ class TotalQueueChecker:
         recovered = duplicated = lost = acknowledged = 0
         queues = history.by_key()
         for key, part in queues.items():
-            elements, open_takes, was_asked = _elements(part, tally)
+            elements, unknown_dequeues, has_ok_dequeue = _elements(part, tally)
             missing = sum(element.missing for element in elements.values())
             if history.last_reads_from and not _is_drained(part):
                 tally.left_out[_UNDRAINED] += missing
                 missing = 0
-            elif not was_asked:
+            elif not has_ok_dequeue:
                 tally.left_out["elements of queues on which no dequeue succeeded"] += missing
-            elif missing <= open_takes:
+            elif missing <= unknown_dequeues:
                 reason = "elements that a dequeue of unknown outcome may have taken"
                 tally.left_out[reason] += missing
             else:
-                lost += missing - open_takes
+                lost += missing - unknown_dequeues
             for element in elements.values():
-                taken, attempts = len(element.taken), len(element.attempted)
+                taken, attempts = len(element.dequeues), len(element.attempted)
                 tally.used += taken
-                acknowledged += element.certain
-                recovered += max(0, min(taken, attempts) - element.certain)
+                acknowledged += element.acknowledged
+                recovered += max(0, min(taken, attempts) - element.acknowledged)
                 duplicated += max(0, taken - attempts) if attempts else 0
-                if (wrong := _without_origin(key, element)) is not None:
-                    found.append(wrong)
+                if (violation := _check_origin(key, element)) is not None:
+                    found.append(violation)
                 elif taken > attempts and self.exactly_once:
-                    put, came_out = how_often(attempts), how_often(taken)
+                    put, came_out = format_times(attempts), format_times(taken)
                     text = f"was put into {{queue}} {put}, but came out {came_out}"
                     found.append(_anomaly("duplicated-element", key, element, text))
-                elif element.missing and was_asked and missing > open_takes:
-                    came_out = f"came out only {how_often(taken)}" if taken else "never came out"
-                    text = f"was put into {{queue}} {how_often(element.certain)}, but {came_out}"
+                elif element.missing and has_ok_dequeue and missing > unknown_dequeues:
+                    came_out = f"came out only {format_times(taken)}" if taken else "never came out"
+                    text = f"was put into {{queue}} {format_times(element.acknowledged)}, but {came_out}"
                     found.append(_anomaly("lost-element", key, element, text))
         unseen = tally.left_out.get(_UNDRAINED, 0)
         undecided = None
@@ -119,44 +119,44 @@ def _is_drained(part: History) -> bool:
     )
 
 
-def _without_origin(key: str, element: _Element) -> Anomaly | None:
-    if not element.taken:
+def _check_origin(key: str, element: _Element) -> Anomaly | None:
+    if not element.dequeues:
         return None
-    first = min(element.taken, key=lambda op: op.completed)
+    first = min(element.dequeues, key=lambda op: op.completed)
     seen = f"{describe_value(element.value)} came out of {describe_key(key)}"
-    return without_origin(first, (*element.attempted, *element.failed), seen, _TERMS)
+    return check_origin(first, (*element.attempted, *element.failed), seen, _LABELS)
 
 
 def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, bool]:
     """Collect the enqueues and dequeues of one queue.
 
-    Return (its elements by ``identity``, number of indeterminate dequeues, whether any dequeue was
+    Return (its elements by ``value_key``, number of indeterminate dequeues, whether any dequeue was
     answered).
     """
     elements: dict[Hashable, _Element] = {}
-    open_takes, was_asked = 0, False
+    unknown_dequeues, has_ok_dequeue = 0, False
     for op in part.ops:
         match op.call, op.outcome:
             case Enqueue(element=value), Ok() | Indeterminate():
-                element = elements.setdefault(identity(value), _Element(value))
+                element = elements.setdefault(value_key(value), _Element(value))
                 element.attempted.append(op)
-                element.certain += isinstance(op.outcome, Ok)
+                element.acknowledged += isinstance(op.outcome, Ok)
             case Dequeue(), Ok(values=values):
-                was_asked = True
+                has_ok_dequeue = True
                 for taken in values:
-                    if taken is not None or identity(taken) in elements:
-                        elements.setdefault(identity(taken), _Element(taken)).taken.append(op)
+                    if taken is not None or value_key(taken) in elements:
+                        elements.setdefault(value_key(taken), _Element(taken)).dequeues.append(op)
             case Dequeue(), Indeterminate():
-                open_takes += 1
+                unknown_dequeues += 1
             case Enqueue(element=value), Failed():
-                elements.setdefault(identity(value), _Element(value)).failed.append(op)
+                elements.setdefault(value_key(value), _Element(value)).failed.append(op)
             case Dequeue(), Failed():
                 pass
             case _:
                 tally.left_out["calls other than enqueue and dequeue"] += 1
-    return elements, open_takes, was_asked
+    return elements, unknown_dequeues, has_ok_dequeue
 
 
 def _anomaly(kind: str, key: str, element: _Element, text: str) -> Anomaly:
-    said = f"{describe_value(element.value)} {text.format(queue=describe_key(key))}"
-    return anomaly(kind, _TERMS.source, [*element.attempted, *element.taken], said)
+    message = f"{describe_value(element.value)} {text.format(queue=describe_key(key))}"
+    return anomaly(kind, _LABELS.source, [*element.attempted, *element.dequeues], message)

@@ -12,7 +12,7 @@ from hearsay.histories.call import GenerateId, Ok, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,17 +22,17 @@ class UniqueIdsChecker:
     name: str = "unique-ids"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
-        given: dict[Hashable, list[Op]] = {}
+        ops_by_id: dict[Hashable, list[Op]] = {}
         tally = Tally("identifiers")
         for op in history.ops:
             if not isinstance(op.call, GenerateId) or not isinstance(op.outcome, Ok):
                 continue
             if observes(op.call, op.outcome):
-                given.setdefault(identity(op.outcome.values[0]), []).append(op)
+                ops_by_id.setdefault(value_key(op.outcome.values[0]), []).append(op)
             else:
                 tally.left_out["answers without an identifier"] += 1
         found = []
-        for ops in given.values():
+        for ops in ops_by_id.values():
             if len(ops) > 1:
                 outcome = ops[0].outcome
                 assert isinstance(outcome, Ok), "an op that got an identifier must be ok"
@@ -46,5 +46,5 @@ class UniqueIdsChecker:
                         map(describe_op, ops[:3]),
                     )
                 )
-        tally.compare(sum(map(len, given.values())))
+        tally.record_compared(sum(map(len, ops_by_id.values())))
         return conclude(found, tally.count_observations(history))

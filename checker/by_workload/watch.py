@@ -27,14 +27,14 @@ from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 _SOURCE: Final = "etcd API guarantees, watch"
 
 _REVISION: Final = itemgetter(0)
 
-_Place: TypeAlias = tuple[int, Hashable]
-"""A written value and its position in an etcd-style watch stream: (revision, ``identity(value)``).
+_Position: TypeAlias = tuple[int, Hashable]
+"""A written value and its position in an etcd-style watch stream: (revision, ``value_key(value)``).
 
 In a correct system, a value appears at several revisions only if it was written several times.
 """
@@ -47,17 +47,17 @@ class _Event:
     Attributes:
         value: The value that was written.
         writes: The transactions that wrote it and were not refused.
-        refused: The first transaction that wrote it and was refused.
+        failed_write: The first transaction that wrote it and was refused.
         revisions: Maps each revision that was reported for this value to the first write or watch
             that reported it. A value that was written twice may have two revisions.
-        seen: The earliest to complete among the watches that saw it.
+        first_watch: The earliest to complete among the watches that saw it.
     """
 
     value: Scalar
     writes: list[Op] = field(default_factory=list)
-    refused: Op | None = None
+    failed_write: Op | None = None
     revisions: dict[int, Op] = field(default_factory=dict)
-    seen: Op | None = None
+    first_watch: Op | None = None
 
     @property
     def acknowledged(self) -> Op | None:
@@ -74,7 +74,7 @@ class _Watch:
 
     op: Op
     start: int | None
-    seen: list[_Place]
+    seen: list[_Position]
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,14 +98,18 @@ class WatchChecker:
                 for step in op.call.micro:
                     if isinstance(step, Send | Poll):
                         answer = None if answers is None else next(answers)
-                        logs.setdefault(step.key, _Log(step.key)).take(op, step, answer)
-        found = [wrong for log in logs.values() for wrong in log.anomalies()]
+                        logs.setdefault(step.key, _Log(step.key)).record(op, step, answer)
+        found = [violation for log in logs.values() for violation in log.anomalies()]
         seen = sum(len(watch.seen) for log in logs.values() for watch in log.watches)
         events = [event for log in logs.values() for event in log.events.values()]
-        unseen = sum(event.seen is None and bool(event.revisions) for event in events)
+        unseen = sum(event.first_watch is None and bool(event.revisions) for event in events)
         left_out = (("events written but seen by no watch", unseen),)
         observed = Observations(used=seen, what="events seen by watches", left_out=left_out)
-        lost = [wrong for log in logs.values() for wrong in log.lost(history.last_reads_from)]
+        lost = [
+            violation
+            for log in logs.values()
+            for violation in log.lost_events(history.last_reads_from)
+        ]
         verdict = conclude(found + lost, observed)
         acknowledged = sum(event.acknowledged is not None for event in events)
         return with_loss(verdict, len(lost), acknowledged, "events")
@@ -119,84 +123,88 @@ class _Log:
     events: dict[Hashable, _Event] = field(default_factory=dict)
     watches: list[_Watch] = field(default_factory=list)
 
-    def take(self, op: Op, step: Send | Poll, answer: object) -> None:
+    def record(self, op: Op, step: Send | Poll, answer: object) -> None:
         """Record one write or watch within the transaction ``op``, and its ``answer`` if known."""
         match step, answer:
             case Send(element=value), _:
                 event = self._event(value)
                 if isinstance(op.outcome, Failed):
-                    event.refused = event.refused or op
+                    event.failed_write = event.failed_write or op
                     return
                 event.writes.append(op)
                 if type(answer) is int:
                     event.revisions.setdefault(answer, op)
-            case Poll(start=start), tuple() as shown:
+            case Poll(start=start), tuple() as delivered:
                 watch = _Watch(op, start, [])
-                for revision, value in zip(shown[::2], shown[1::2], strict=True):
+                for revision, value in zip(delivered[::2], delivered[1::2], strict=True):
                     event = self._event(value)
-                    if event.seen is None or op.completed < event.seen.completed:
-                        event.seen = op
+                    if event.first_watch is None or op.completed < event.first_watch.completed:
+                        event.first_watch = op
                     if type(revision) is int:
                         event.revisions.setdefault(revision, op)
-                        watch.seen.append((revision, identity(value)))
+                        watch.seen.append((revision, value_key(value)))
                 self.watches.append(watch)
             case _:
                 pass
 
-    def lost(self, last_reads_from: Nanos) -> Iterator[Anomaly]:
+    def lost_events(self, last_reads_from: Nanos) -> Iterator[Anomaly]:
         """Report acknowledged events that no watch saw, if a run's final watch got nothing."""
         final = (watch for watch in self.watches if 0 < last_reads_from <= watch.op.invoked)
         empty = [watch for watch in final if not watch.seen]
         if empty:
             for event in self.events.values():
-                if event.seen is None and (write := event.acknowledged) is not None:
+                if event.first_watch is None and (write := event.acknowledged) is not None:
                     text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
                     yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
 
     def _event(self, value: Scalar) -> _Event:
-        return self.events.setdefault(identity(value), _Event(value))
+        return self.events.setdefault(value_key(value), _Event(value))
 
     def anomalies(self) -> Iterator[Anomaly]:
         known = sorted(
             (
-                (revision, name)
-                for name, event in self.events.items()
+                (revision, event_id)
+                for event_id, event in self.events.items()
                 for revision in event.revisions
             ),
             key=_REVISION,
         )
-        yield from self._origins()
-        yield from self._duplicates()
-        yield from self._writes(known)
-        ends = self._ends(known)
+        yield from self._check_origins()
+        yield from self._check_duplicates()
+        yield from self._check_write_order(known)
+        last_revisions = self._last_revisions(known)
         for watch in self.watches:
             if watch.seen:
-                yield from self._order(watch)
-                yield from self._gap(watch, known, ends)
+                yield from self._check_watch_order(watch)
+                yield from self._check_gaps(watch, known, last_revisions)
 
-    def _origins(self) -> Iterator[Anomaly]:
+    def _check_origins(self) -> Iterator[Anomaly]:
         """Report events that a watch saw although no successful write can have produced them.
 
         Either nobody tried to write the event, or its write failed, or began after the watch ended.
         """
         for event in self.events.values():
-            if event.seen is None:
+            if event.first_watch is None:
                 continue
-            seen = f"process {event.seen.process} saw {event} in {self._name}"
+            seen = f"process {event.first_watch.process} saw {event} in {self._name}"
             if event.writes:
                 write = event.writes[0]
-                if precedes(event.seen, write):
+                if precedes(event.first_watch, write):
                     text = f"{seen} before process {write.process} wrote it"
-                    yield self._anomaly("future-event", (event.seen, write), text)
-            elif event.refused is not None:
-                text = f"{seen}, although its write by process {event.refused.process} had failed"
-                yield self._anomaly("unwritten-event", (event.refused, event.seen), text)
+                    yield self._anomaly("future-event", (event.first_watch, write), text)
+            elif event.failed_write is not None:
+                text = (
+                    f"{seen}, although its write by process {event.failed_write.process} had failed"
+                )
+                yield self._anomaly(
+                    "unwritten-event", (event.failed_write, event.first_watch), text
+                )
             else:
                 yield self._anomaly(
-                    "unwritten-event", (event.seen,), f"{seen}, but nobody wrote it"
+                    "unwritten-event", (event.first_watch,), f"{seen}, but nobody wrote it"
                 )
 
-    def _duplicates(self) -> Iterator[Anomaly]:
+    def _check_duplicates(self) -> Iterator[Anomaly]:
         """Report values that have more revisions than writes."""
         for event in self.events.values():
             if len(event.revisions) > max(len(event.writes), 1):
@@ -207,82 +215,84 @@ class _Log:
                 )
                 yield self._anomaly("duplicate-event", event.revisions.values(), text)
 
-    def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
+    def _check_write_order(self, known: list[_Position]) -> Iterator[Anomaly]:
         """Report writes that began after another write had ended, yet got no larger revision."""
         first: tuple[Op, str] | None = None  # The earliest-ending write so far.
-        writes = [(*place, write) for place in known if (write := self._writer(place[1]))]
-        for revision, name, write in sorted(writes, key=lambda each: (-each[0], each[2].completed)):
-            label = f"{self.events[name]} (revision {revision})"
+        writes = [(*position, write) for position in known if (write := self._writer(position[1]))]
+        for revision, event_id, write in sorted(
+            writes, key=lambda each: (-each[0], each[2].completed)
+        ):
+            label = f"{self.events[event_id]} (revision {revision})"
             if first is not None and precedes(first[0], write):
                 text = f"{label} was written to {self._name} after {first[1]}"
                 yield self._anomaly("misordered-events", (first[0], write), text)
             if first is None or write.completed < first[0].completed:
                 first = write, label
 
-    def _writer(self, name: Hashable) -> Op | None:
-        """Return the transaction that wrote the event ``name``; None if none or several did."""
-        writes = self.events[name].writes
+    def _writer(self, event_id: Hashable) -> Op | None:
+        """Return the transaction that wrote the event ``event_id``; None if none or several did."""
+        writes = self.events[event_id].writes
         return writes[0] if len(writes) == 1 else None
 
-    def _ends(self, known: list[_Place]) -> dict[int, int]:
+    def _last_revisions(self, known: list[_Position]) -> dict[int, int]:
         """Map the operation index of each writing transaction to the last revision it wrote."""
-        writers = ((self._writer(name), revision) for revision, name in known)
+        writers = ((self._writer(event_id), revision) for revision, event_id in known)
         return {write.index: revision for write, revision in writers if write is not None}
 
-    def _order(self, watch: _Watch) -> Iterator[Anomaly]:
+    def _check_watch_order(self, watch: _Watch) -> Iterator[Anomaly]:
         """Report the first event that ``watch`` showed twice or out of revision order."""
         at = watch.start
-        shown = set[_Place]()
-        for place in watch.seen:
-            revision, name = place
-            whose = f"process {watch.op.process} had reached revision {at} of {self._name}"
-            if place in shown:
-                text = f"{whose}, and saw {self.events[name]} of revision {revision} twice"
+        delivered = set[_Position]()
+        for position in watch.seen:
+            revision, event_id = position
+            context = f"process {watch.op.process} had reached revision {at} of {self._name}"
+            if position in delivered:
+                text = f"{context}, and saw {self.events[event_id]} of revision {revision} twice"
                 yield self._anomaly("duplicate-event", (watch.op,), text)
                 return
             if at is not None and revision < at:
-                text = f"{whose}, but then saw {self.events[name]} of revision {revision}"
+                text = f"{context}, but then saw {self.events[event_id]} of revision {revision}"
                 yield self._anomaly("misordered-events", (watch.op,), text)
                 return
             at = revision
-            shown.add(place)
+            delivered.add(position)
 
-    def _gap(
-        self, watch: _Watch, known: list[_Place], ends: Mapping[int, int]
+    def _check_gaps(
+        self, watch: _Watch, known: list[_Position], last_revisions: Mapping[int, int]
     ) -> Iterator[Anomaly]:
         """Report the first event that ``watch`` skipped, if any.
 
-        ``known`` has all events, sorted by revision. ``ends`` is the result of ``_ends``.
+        ``known`` has all events, sorted by revision. ``last_revisions`` is the result of ``_last_revisions``.
         """
         seen = set(watch.seen)
-        last, name = max(watch.seen, key=_REVISION)
+        last, event_id = max(watch.seen, key=_REVISION)
         start = min(watch.seen, key=_REVISION)[0] if watch.start is None else watch.start
         # A watch shows whole transactions, so it must reach the end of the last one.
-        writer = self._writer(name)
-        end = last if writer is None else max(last, ends[writer.index])
+        writer = self._writer(event_id)
+        end = last if writer is None else max(last, last_revisions[writer.index])
         for at in range(bisect_left(known, start, key=_REVISION), len(known)):
             if known[at][0] > end:
                 return
             if known[at] not in seen:
-                yield self._missed(watch, known[at], f"from revision {start} to {last}")
+                yield self._missed_anomaly(watch, known[at], f"from revision {start} to {last}")
                 return
 
-    def _missed(self, watch: _Watch, place: _Place, where: str) -> Anomaly:
-        """Return an anomaly saying that ``watch`` skipped the event at ``place``."""
-        revision, name = place
-        event = self.events[name]
-        writer = self._writer(name)
-        said = (
+    def _missed_anomaly(self, watch: _Watch, position: _Position, where: str) -> Anomaly:
+        """Return an anomaly saying that ``watch`` skipped the event at ``position``."""
+        revision, event_id = position
+        event = self.events[event_id]
+        writer = self._writer(event_id)
+        message = (
             f"process {watch.op.process} watched {self._name} {where} without seeing {event} of "
             f"revision {revision}"
         )
         for _, other in watch.seen:
             if writer is not None and self._writer(other) is writer:
-                text = f"{said}, although it saw {self.events[other]} of the same transaction"
+                text = f"{message}, although it saw {self.events[other]} of the same transaction"
                 return self._anomaly("torn-transaction", (writer, watch.op), text)
         reported = event.revisions[revision]
-        did = "wrote" if reported in event.writes else "saw"
-        text = f"{said}, although process {reported.process} {did} that event"
+        verb = "wrote" if reported in event.writes else "saw"
+        text = f"{message}, although process {reported.process} {verb} that event"
         return self._anomaly("missed-event", (reported, watch.op), text)
 
     @property

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.by_workload.answers import anomaly, elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write
@@ -26,10 +26,13 @@ class OwnWritesChecker:
     name: str = "own-writes"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
-        return conclude([each for op in history.ops for each in _missed(op)], answers_in(history))
+        return conclude(
+            [each for op in history.ops for each in _missed_own_writes(op)],
+            count_observations(history),
+        )
 
 
-def _missed(op: Op) -> Iterator[Anomaly]:
+def _missed_own_writes(op: Op) -> Iterator[Anomaly]:
     if not isinstance(op.call, Txn) or not isinstance(op.outcome, Ok):
         return
     answers = iter(op.outcome.values)

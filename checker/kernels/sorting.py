@@ -22,7 +22,7 @@ _BLOCK: Final = 16
 
 
 @jit
-def ascending(numbers: Ints) -> Int64s:
+def argsort(numbers: Ints) -> Int64s:
     """Return the indices that sort the numbers, like a stable ``np.argsort``.
 
     Cost: O(n log n), and O(n) for nearly sorted input, as only the overlapping parts of two sorted
@@ -31,27 +31,27 @@ def ascending(numbers: Ints) -> Int64s:
     count = numbers.size
     order = np.arange(count)
     for low in range(0, count, _BLOCK):
-        for at in range(low + 1, min(low + _BLOCK, count)):
-            moved = order[at]
-            to = at
-            while to > low and numbers[order[to - 1]] > numbers[moved]:
-                order[to] = order[to - 1]
-                to -= 1
-            order[to] = moved
-    aside = np.empty(count, dtype=np.int64)
+        for i in range(low + 1, min(low + _BLOCK, count)):
+            moved = order[i]
+            j = i
+            while j > low and numbers[order[j - 1]] > numbers[moved]:
+                order[j] = order[j - 1]
+                j -= 1
+            order[j] = moved
+    scratch = np.empty(count, dtype=np.int64)
     width = _BLOCK
     while width < count:
         for low in range(0, count - width, 2 * width):
-            _merge(numbers, order, low, low + width, min(low + 2 * width, count), aside)
+            _merge(numbers, order, low, low + width, min(low + 2 * width, count), scratch)
         width *= 2
     return order
 
 
 @inner_jit
-def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside: Int64s) -> None:
+def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, scratch: Int64s) -> None:
     """Merge ``order[low:middle]`` and ``order[middle:high]``, each of which is in order already.
 
-    ``aside`` is scratch space for those items of the first range that have to move.
+    ``scratch`` is scratch space for those items of the first range that have to move.
     """
     # Two binary searches narrow ``low`` and ``high`` to the part where the ranges interleave. Items
     # outside that part are already in place.
@@ -73,39 +73,39 @@ def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside
             left = half + 1
     high = left
     size = middle - low
-    for at in range(size):
-        aside[at] = order[low + at]
-    taken, at = 0, low
+    for i in range(size):
+        scratch[i] = order[low + i]
+    taken, i = 0, low
     while taken < size:
-        if middle < high and numbers[order[middle]] < numbers[aside[taken]]:
-            order[at] = order[middle]
+        if middle < high and numbers[order[middle]] < numbers[scratch[taken]]:
+            order[i] = order[middle]
             middle += 1
         else:
-            order[at] = aside[taken]
+            order[i] = scratch[taken]
             taken += 1
-        at += 1
+        i += 1
 
 
 @jit
-def distinct(numbers: Ints) -> Int64s:
+def unique(numbers: Ints) -> Int64s:
     """Return the distinct numbers in ascending order, like ``np.unique``."""
-    order = ascending(numbers)
+    order = argsort(numbers)
     found = np.empty(numbers.size, dtype=np.int64)
     count = 0
-    for at in order:
-        if count == 0 or found[count - 1] != numbers[at]:
-            found[count] = numbers[at]
+    for i in order:
+        if count == 0 or found[count - 1] != numbers[i]:
+            found[count] = numbers[i]
             count += 1
     return found[:count].copy()
 
 
 @jit
-def first_from(numbers: Ints, least: int) -> int:
-    """Return the first index in the sorted ``numbers`` with a value >= ``least``, else the size."""
+def lower_bound(numbers: Ints, value: int) -> int:
+    """Return the first index in the sorted ``numbers`` with a value >= ``value``, else the size."""
     left, right = 0, numbers.size
     while left < right:
         middle = (left + right) // 2
-        if numbers[middle] >= least:
+        if numbers[middle] >= value:
             right = middle
         else:
             left = middle + 1

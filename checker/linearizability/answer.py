@@ -44,13 +44,13 @@ class Undecided:
     Attributes:
         reason: A sentence that says why the engine cannot judge the history.
         cause: The budget that ran out, if one did.
-        at: The index (or row) of the operation at whose completion the search gave up.
+        op_index: The index (or row) of the operation at whose completion the search gave up.
         configurations: Number of configurations that the search had explored by then.
     """
 
     reason: str = ""
     cause: Cause = Cause.INCOMPLETE_EVIDENCE
-    at: int = -1
+    op_index: int = -1
     configurations: int = 0
 
 

@@ -47,7 +47,7 @@ EASY_STATES_MAX: Final = 2_000
 and is left to the compiled algorithms."""
 
 
-def find(
+def run_search(
     ops: Sequence[Op],
     model: Model[State],
     budget: Budget,
@@ -67,20 +67,22 @@ def find(
         model = with_look_ahead(model, ops)
     if len(ops) <= (SMALL_OPS_MAX if small_ops_max is None else small_ops_max):
         small = replace(budget, states_max=min(budget.states_max, EASY_STATES_MAX))
-        found = search(ops, model, small, traced=traced, looks_ahead=looks_ahead)
-        if not isinstance(found, Undecided) or found.cause is not Cause.MEMORY_LIMIT:
-            return found, SEARCH
+        answer = search(ops, model, small, traced=traced, looks_ahead=looks_ahead)
+        if not isinstance(answer, Undecided) or answer.cause is not Cause.MEMORY_LIMIT:
+            return answer, SEARCH
         if budget.states_max <= EASY_STATES_MAX:
-            return found, SEARCH
+            return answer, SEARCH
     # Imported late: numba takes half a second to load, and small histories rarely need it.
-    from hearsay.checker.linearizability.search.compiled.search import search_window  # noqa: PLC0415
+    from hearsay.checker.linearizability.search.compiled.search import search_compiled  # noqa: PLC0415
 
-    known = None if columns is None else columns()
-    found = search_window(ops, model, budget, traced=traced, looks_ahead=looks_ahead, columns=known)
-    return found, WINDOW
+    op_columns = None if columns is None else columns()
+    answer = search_compiled(
+        ops, model, budget, traced=traced, looks_ahead=looks_ahead, columns=op_columns
+    )
+    return answer, WINDOW
 
 
-def refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
+def make_refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
     """Return a ``Refuter``, which checks subsets of ``ops`` for violations.
 
     The first call may be slow, because it imports numba.

@@ -11,13 +11,13 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
-from hearsay.checker.linearizability.search.search import OpenSearch, SearchCounterexample
-from hearsay.checker.model import Model, State, object_of
-from hearsay.checker.models.shortcuts import as_model
+from hearsay.checker.linearizability.search.search import IncrementalSearch, SearchCounterexample
+from hearsay.checker.model import Model, State, object_key
+from hearsay.checker.models.shortcuts import prepare_model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
-from hearsay.histories.notation import clock_for, describe_key, describe_op
+from hearsay.histories.notation import describe_key, describe_op, time_formatter_for
 from hearsay.histories.op import FOREVER, Op, ProcessId
 
 _Event: TypeAlias = tuple[Nanos, bool, int]
@@ -25,10 +25,10 @@ _Event: TypeAlias = tuple[Nanos, bool, int]
 
 
 @dataclass(slots=True)
-class _Key(Generic[State]):
+class _KeyState(Generic[State]):
     """The state kept for one key: its search, and the events that the search has not seen yet."""
 
-    search: OpenSearch[State]
+    search: IncrementalSearch[State]
     events: list[_Event] = field(default_factory=list)
     ops: dict[int, Op] = field(default_factory=dict)
     latest: dict[ProcessId, tuple[Nanos, int]] = field(default_factory=dict)
@@ -49,9 +49,9 @@ class LinearizabilityMonitor(Generic[State]):
         If judging a single answer takes more than ``budget.states_max`` configurations, the monitor
         stops checking that key.
         """
-        self.model: Model[State] = as_model(model)
+        self.model: Model[State] = prepare_model(model)
         self._budget = budget
-        self._keys: dict[str, _Key[State]] = {}
+        self._keys: dict[str, _KeyState[State]] = {}
         self._in_flight: dict[ProcessId, tuple[int, Call, Nanos]] = {}
         self._count = 0
         self._anomaly: Anomaly | None = None
@@ -63,17 +63,17 @@ class LinearizabilityMonitor(Generic[State]):
         Calls are numbered in the order of invocation; that number becomes ``Op.index``.
 
         Raises:
-            ForeignCall: The model does not know the call.
+            UnknownCall: The model does not know the call.
         """
         self.model.observes_only(call, None)
         self._in_flight[process] = self._count, call, at
         self._count += 1
-        return self._judge(self._horizon(at))
+        return self._check_until(self._horizon(at))
 
     def record_completion(self, process: ProcessId, outcome: Outcome, at: Nanos) -> Anomaly | None:
         """Record the outcome of the process's call; return the violation if one is certain now."""
         index, call, began = self._in_flight.pop(process)
-        self._keep(
+        self._enqueue(
             Op(
                 index=index,
                 process=process,
@@ -83,19 +83,19 @@ class LinearizabilityMonitor(Generic[State]):
                 completed=FOREVER if isinstance(outcome, Indeterminate) else at,
             )
         )
-        return self._judge(self._horizon(at))
+        return self._check_until(self._horizon(at))
 
-    def count_kept(self) -> int:
+    def pending_count(self) -> int:
         """Return the number of operations that are in flight or wait to be judged."""
         return len(self._in_flight) + sum(len(key.ops) for key in self._keys.values())
 
-    def _keep(self, op: Op) -> None:
+    def _enqueue(self, op: Op) -> None:
         if isinstance(op.outcome, Failed):
             return
-        name = object_of(op.call, self.model)
+        name = object_key(op.call, self.model)
         key = self._keys.get(name)
         if key is None:
-            key = self._keys[name] = _Key(OpenSearch(self.model, self._budget))
+            key = self._keys[name] = _KeyState(IncrementalSearch(self.model, self._budget))
         key.ops[op.index] = op
         heapq.heappush(key.events, (op.invoked, False, op.index))
         if op.completed != FOREVER:
@@ -108,13 +108,13 @@ class LinearizabilityMonitor(Generic[State]):
         """
         return min((began for _, _, began in self._in_flight.values()), default=now)
 
-    def _judge(self, horizon: Nanos) -> Anomaly | None:
+    def _check_until(self, horizon: Nanos) -> Anomaly | None:
         for name, key in self._keys.items():
             if name in self._given_up or self._anomaly is not None:
                 key.events.clear()
                 key.ops.clear()
                 continue
-            for op, is_completion in self._due(key, horizon):
+            for op, is_completion in self._pop_events(key, horizon):
                 if not is_completion:
                     key.search.invoke(op, self._predecessor(key, op))
                     continue
@@ -128,7 +128,7 @@ class LinearizabilityMonitor(Generic[State]):
         return None
 
     @staticmethod
-    def _due(key: _Key[State], horizon: Nanos) -> Iterator[tuple[Op, bool]]:
+    def _pop_events(key: _KeyState[State], horizon: Nanos) -> Iterator[tuple[Op, bool]]:
         """Remove and yield the key's events before ``horizon``, as (op, is a completion)."""
         while key.events and key.events[0][0] < horizon:
             _, is_completion, index = heapq.heappop(key.events)
@@ -138,7 +138,7 @@ class LinearizabilityMonitor(Generic[State]):
                 del key.ops[index]
 
     @staticmethod
-    def _predecessor(key: _Key[State], op: Op) -> int | None:
+    def _predecessor(key: _KeyState[State], op: Op) -> int | None:
         """Return the index of the previous op of ``op.process`` if it ended just as ``op`` began.
 
         Otherwise return None. Also record ``op`` as the latest op of its process.
@@ -152,7 +152,7 @@ class LinearizabilityMonitor(Generic[State]):
 
 
 def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
-    clock = clock_for([counterexample.op])
+    clock = time_formatter_for([counterexample.op])
     where = f"key {describe_key(key)}: " if key else ""
     states = ", or ".join(end.state for end in counterexample.dead_ends)
     reasons = tuple(
@@ -160,7 +160,7 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     )
     return Anomaly(
         kind=KIND,
-        symptom=symptoms.impossible(counterexample.op),
+        symptom=symptoms.impossible_symptom(counterexample.op),
         source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(

@@ -13,23 +13,23 @@ from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, Unordered
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel, UniqueIds
-from hearsay.checker.models.shortcuts import as_model
-from hearsay.checker.models.stand_in import StandIn
+from hearsay.checker.models.shortcuts import prepare_model
+from hearsay.checker.models.stand_in import ModelProxy
 from hearsay.checker.models.store import KeyValueStore, MultiRegister
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.histories.call import Scalar
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
-from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.codecs.registers import Registers, Texts
-from hearsay.histories.formats.codecs.transactions import ANY_STORE, REGISTERS
-from hearsay.histories.formats.codecs.versions import Versions
+from hearsay.histories.formats.codecs.containers import ListCodec, QueueCodec, SetCodec
+from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
+from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
+from hearsay.histories.formats.codecs.transactions import MIXED_TXNS, REGISTER_TXNS
+from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_of
+from hearsay.histories.values import value_from_key
 
 
-def _fixed(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
+def _without_initial(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
     """Turn ``make`` into a factory that raises ValueError if it is given an initial value."""
 
     def factory(initial: Scalar) -> Model[Any]:
@@ -42,7 +42,7 @@ def _fixed(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
     return factory
 
 
-_WITHOUT_BEGINNING: Final = (
+_WITHOUT_INITIAL_VALUE: Final = (
     MultiRegister,
     Mutex,
     OwnedMutex,
@@ -62,23 +62,23 @@ MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(
     {
         "register": CasRegister,
         "cas-register": CasRegister,
-        "multi-register": _fixed(MultiRegister),
-        "mutex": _fixed(Mutex),
-        "owned-mutex": _fixed(OwnedMutex),
-        "reentrant-mutex": _fixed(ReentrantMutex),
-        "fenced-mutex": _fixed(FencedMutex),
+        "multi-register": _without_initial(MultiRegister),
+        "mutex": _without_initial(Mutex),
+        "owned-mutex": _without_initial(OwnedMutex),
+        "reentrant-mutex": _without_initial(ReentrantMutex),
+        "fenced-mutex": _without_initial(FencedMutex),
         "semaphore": Semaphore,
         "counter": Counter,
-        "set": _fixed(SetModel),
-        "queue": _fixed(Queue),
-        "stack": _fixed(Stack),
-        "priority-queue": _fixed(PriorityQueue),
-        "unordered-queue": _fixed(lambda: as_model(UnorderedQueue())),
-        "list-append": _fixed(AppendList),
-        "key-value-store": _fixed(KeyValueStore),
+        "set": _without_initial(SetModel),
+        "queue": _without_initial(Queue),
+        "stack": _without_initial(Stack),
+        "priority-queue": _without_initial(PriorityQueue),
+        "unordered-queue": _without_initial(lambda: prepare_model(UnorderedQueue())),
+        "list-append": _without_initial(AppendList),
+        "key-value-store": _without_initial(KeyValueStore),
         "kv": Text,
-        "versioned-kv": _fixed(VersionedRegister),
-        "unique-ids": _fixed(UniqueIds),
+        "versioned-kv": _without_initial(VersionedRegister),
+        "unique-ids": _without_initial(UniqueIds),
     }
 )
 """The factory of each model, by its name.
@@ -90,18 +90,18 @@ ValueError if the model does not accept that value.
 
 CODECS: Final[Mapping[str, Codec]] = MappingProxyType(
     {
-        **dict.fromkeys(("register", "cas-register"), Registers()),
-        "multi-register": REGISTERS,
-        **dict.fromkeys(("mutex", "owned-mutex", "reentrant-mutex", "fenced-mutex"), Locks()),
-        "semaphore": Locks(),
-        "counter": Counters(),
-        "set": Sets(),
-        **dict.fromkeys(("queue", "stack", "priority-queue", "unordered-queue"), Queues()),
-        "list-append": Lists(),
-        "key-value-store": ANY_STORE,
-        "kv": Texts(),
-        "versioned-kv": Versions(),
-        "unique-ids": Identifiers(),
+        **dict.fromkeys(("register", "cas-register"), RegisterCodec()),
+        "multi-register": REGISTER_TXNS,
+        **dict.fromkeys(("mutex", "owned-mutex", "reentrant-mutex", "fenced-mutex"), LockCodec()),
+        "semaphore": LockCodec(),
+        "counter": CounterCodec(),
+        "set": SetCodec(),
+        **dict.fromkeys(("queue", "stack", "priority-queue", "unordered-queue"), QueueCodec()),
+        "list-append": ListCodec(),
+        "key-value-store": MIXED_TXNS,
+        "kv": StringCodec(),
+        "versioned-kv": VersionedRegisterCodec(),
+        "unique-ids": UniqueIdCodec(),
     }
 )
 """The codec in which other tools write the histories of each model."""
@@ -109,24 +109,26 @@ CODECS: Final[Mapping[str, Codec]] = MappingProxyType(
 
 def stock_base(model: Model[Any]) -> str | None:
     """Return the name of the stock model that ``model`` is or inherits from, if there is one."""
-    kinds = type(model.model if isinstance(model, StandIn) else model).__mro__
-    ours = (kind for kind in kinds if kind.__module__.startswith(f"{__package__}."))
-    return next((name for kind in ours if (name := vars(kind).get("name")) in MODELS), None)
+    kinds = type(model.model if isinstance(model, ModelProxy) else model).__mro__
+    stock_classes = (kind for kind in kinds if kind.__module__.startswith(f"{__package__}."))
+    return next(
+        (name for kind in stock_classes if (name := vars(kind).get("name")) in MODELS), None
+    )
 
 
-def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
+def identify_stock_model(model: Model[Any]) -> tuple[str, Scalar] | None:
     """Return (name, parameter) of a built-in model, or ``None`` for any other model.
 
     The parameter is the initial value, the number of permits, or ``None`` if the model has none.
     A subclass is another model. The name is that of the class, whatever the object calls itself.
     """
     if type(model) is CasRegister:
-        return CasRegister.name, value_of(model.initial)
+        return CasRegister.name, value_from_key(model.initial)
     if type(model) is Counter or type(model) is Text:
         return type(model).name, model.initial
     if type(model) is Semaphore:
         return Semaphore.name, model.permits
-    if type(model) is StandIn:
+    if type(model) is ModelProxy:
         return (UnorderedQueue.name, None) if type(model.model) is UnorderedQueue else None
     kind: Any = type(model)
-    return (kind.name, None) if kind in _WITHOUT_BEGINNING else None
+    return (kind.name, None) if kind in _WITHOUT_INITIAL_VALUE else None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Increment, Ok, Read, Scalar, Value
 from hearsay.histories.notation import describe_value
@@ -23,42 +23,42 @@ class Counter(Model[int]):
         self.initial: int = _require_integer(initial)
 
     def step(self, state: int, call: Call, outcome: Ok | None) -> int | Inconsistent:
-        after = state + self._added(call)
+        after = state + self._delta(call)
         answered = after if outcome is None else _answered_value(call, outcome, after)
         if type(answered) is int and answered == after:
             return after
         return Inconsistent(f"the sum was {after}, the call answered {describe_value(answered)}")
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return self._added(call) == 0
+        return self._delta(call) == 0
 
     def describe(self, state: int) -> str:
         return str(state)
 
     @property
-    def first_sum(self) -> int:
+    def initial_sum(self) -> int:
         return self.initial
 
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
         answered = None if outcome is None else _answered_value(call, outcome, None)
         if answered is not None and type(answered) is not int:
             return None
-        return answered, self._added(call)
+        return answered, self._delta(call)
 
-    def _added(self, call: Call) -> int:
+    def _delta(self, call: Call) -> int:
         match call:
             case Read():
                 return 0
             case Increment(by=by):
                 return by
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
 
-def _answered_value(call: Call, outcome: Ok, otherwise: int | None) -> Value:
-    """Return the counter value in the call's answer, or ``otherwise`` if the answer has none."""
+def _answered_value(call: Call, outcome: Ok, default: int | None) -> Value:
+    """Return the counter value in the call's answer, or ``default`` if the answer has none."""
     if not outcome.values:
-        return otherwise
+        return default
     answered = outcome.values[0]
     return 0 if answered is None and isinstance(call, Read) else answered
 

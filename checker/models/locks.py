@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final, TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 LockState: TypeAlias = tuple[Hashable, ...]
 """The identity of the owner, or an empty tuple while the lock is free."""
@@ -40,21 +40,21 @@ class OwnedMutex(Model[LockState]):
         return self.installs(call, outcome)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        self._holding(call)
+        self._held_state(call)
         return False
 
     def installs(self, call: Call, outcome: Ok | None) -> LockState:
-        return self._holding(call) if isinstance(call, Acquire) else FREE
+        return self._held_state(call) if isinstance(call, Acquire) else FREE
 
     def needs(self, call: Call, outcome: Ok | None) -> LockState:
-        return FREE if isinstance(call, Acquire) else self._holding(call)
+        return FREE if isinstance(call, Acquire) else self._held_state(call)
 
     def describe(self, state: LockState) -> str:
         return "free" if state == FREE else f"held by {describe_identity(state[0])}"
 
-    def _holding(self, call: Call) -> LockState:
+    def _held_state(self, call: Call) -> LockState:
         """Return the state in which the lock is held by the owner named in ``call``."""
-        return (identity(_owner(self.name, call)),)
+        return (value_key(_owner(self.name, call)),)
 
 
 class Mutex(OwnedMutex):
@@ -65,7 +65,7 @@ class Mutex(OwnedMutex):
     def describe(self, state: LockState) -> str:
         return "free" if state == FREE else "held"
 
-    def _holding(self, call: Call) -> LockState:
+    def _held_state(self, call: Call) -> LockState:
         _owner(self.name, call)
         return ("held",)
 
@@ -81,7 +81,7 @@ class ReentrantMutex(Model[tuple[Hashable, int]]):
     def step(
         self, state: tuple[Hashable, int], call: Call, outcome: Ok | None
     ) -> tuple[Hashable, int] | Inconsistent:
-        owner = identity(_owner(self.name, call))
+        owner = value_key(_owner(self.name, call))
         holder, depth = state
         if depth and holder != owner:
             return Inconsistent(f"the lock was {self.describe(state)}")
@@ -114,7 +114,7 @@ class FencedMutex(Model[tuple[LockState, int]]):
         self, state: tuple[LockState, int], call: Call, outcome: Ok | None
     ) -> tuple[LockState, int] | Inconsistent:
         holder, latest = state
-        holding: LockState = (identity(_owner(self.name, call)),)
+        holding: LockState = (value_key(_owner(self.name, call)),)
         if holder != (FREE if isinstance(call, Acquire) else holding):
             return Inconsistent(f"the lock was {self.describe(state)}")
         if not isinstance(call, Acquire):
@@ -158,8 +158,8 @@ class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
         self, state: tuple[tuple[Hashable, int], ...], call: Call, outcome: Ok | None
     ) -> tuple[tuple[Hashable, int], ...] | Inconsistent:
         if not isinstance(call, Acquire | Release):
-            raise ForeignCall(self.name, call)
-        owner = identity(call.owner)
+            raise UnknownCall(self.name, call)
+        owner = value_key(call.owner)
         held = dict(state)
         if isinstance(call, Acquire):
             if sum(held.values()) + call.permits > self.permits:
@@ -170,18 +170,18 @@ class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
             if held.get(owner, 0) < call.permits:
                 return Inconsistent(f"permits held: {self.describe(state)}")
             held[owner] -= call.permits
-        return tuple(sorted(((who, many) for who, many in held.items() if many), key=repr))
+        return tuple(sorted(((holder, count) for holder, count in held.items() if count), key=repr))
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         if not isinstance(call, Acquire | Release):
-            raise ForeignCall(self.name, call)
+            raise UnknownCall(self.name, call)
         return False
 
     def describe(self, state: tuple[tuple[Hashable, int], ...]) -> str:
-        return ", ".join(f"{describe_identity(owner)} {many}" for owner, many in state) or "none"
+        return ", ".join(f"{describe_identity(owner)} {count}" for owner, count in state) or "none"
 
 
 def _owner(model: str, call: Call) -> Scalar:
     if isinstance(call, Acquire | Release) and call.permits == 1:
         return call.owner
-    raise ForeignCall(model, call)
+    raise UnknownCall(model, call)

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any, Final, TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity, value_of
+from hearsay.histories.values import value_from_key, value_key
 
 QueueState: TypeAlias = tuple[Hashable, ...]
 """The elements as (type, value) pairs, in the order in which they will come out."""
@@ -35,7 +35,7 @@ class _Container(Model[QueueState]):
             case Dequeue():
                 return outcome is not None and not outcome.values
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         """Return the effects of the call that other ops may depend on: see ``ElementModel``.
@@ -45,23 +45,23 @@ class _Container(Model[QueueState]):
         """
         match call:
             case Enqueue(element=element):
-                return (("in", identity(element)),)
+                return (("in", value_key(element)),)
             case Dequeue() if outcome is None:
                 return (_ANY,)
             case _:
                 return tuple(
-                    ("out", identity(each)) for each in (outcome.values if outcome else ())
+                    ("out", value_key(each)) for each in (outcome.values if outcome else ())
                 )
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         match call:
             case Enqueue(element=element):
-                return _ANY, ("out", identity(element))
+                return _ANY, ("out", value_key(element))
             case Dequeue() if outcome is None:
                 return ()
             case _:
                 values = outcome.values if outcome else ()
-                return _ANY, *(("in", identity(each)) for each in values)
+                return _ANY, *(("in", value_key(each)) for each in values)
 
 
 class Queue(_Container):
@@ -73,17 +73,17 @@ class Queue(_Container):
     def step(self, state: QueueState, call: Call, outcome: Ok | None) -> QueueState | Inconsistent:
         match call:
             case Enqueue(element=element):
-                return self._with(state, identity(element))
+                return self._insert(state, value_key(element))
             case Dequeue():
-                wrong = _wrong_answer(state[:1], outcome)
-                return state[1:] if wrong is None else Inconsistent(wrong)
+                reason = _wrong_answer(state[:1], outcome)
+                return state[1:] if reason is None else Inconsistent(reason)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def describe(self, state: QueueState) -> str:
         return f"[{excerpt([describe_identity(element) for element in state])}]"
 
-    def _with(self, state: QueueState, element: Hashable) -> QueueState:
+    def _insert(self, state: QueueState, element: Hashable) -> QueueState:
         return *state, element
 
 
@@ -92,7 +92,7 @@ class Stack(Queue):
 
     name = "stack"
 
-    def _with(self, state: QueueState, element: Hashable) -> QueueState:
+    def _insert(self, state: QueueState, element: Hashable) -> QueueState:
         return element, *state
 
 
@@ -104,8 +104,8 @@ class PriorityQueue(Queue):
 
     name = "priority-queue"
 
-    def _with(self, state: QueueState, element: Hashable) -> QueueState:
-        return tuple(sorted([*state, element], key=_rank))
+    def _insert(self, state: QueueState, element: Hashable) -> QueueState:
+        return tuple(sorted([*state, element], key=_sort_key))
 
 
 class UnorderedQueue(_Container):
@@ -120,19 +120,19 @@ class UnorderedQueue(_Container):
     ) -> QueueState | Choice[QueueState] | Inconsistent:
         match call:
             case Enqueue(element=element):
-                return tuple(sorted([*state, identity(element)], key=_rank))
+                return tuple(sorted([*state, value_key(element)], key=_sort_key))
             case Dequeue():
                 if outcome is None:
-                    return Choice(frozenset([_without(state, each) for each in state] or [state]))
+                    return Choice(frozenset([_remove(state, each) for each in state] or [state]))
                 if not outcome.values:
-                    wrong = _wrong_answer(state[:1], outcome)
-                    return state if wrong is None else Inconsistent(wrong)
-                taken = identity(outcome.values[0])
+                    reason = _wrong_answer(state[:1], outcome)
+                    return state if reason is None else Inconsistent(reason)
+                taken = value_key(outcome.values[0])
                 if taken in state:
-                    return _without(state, taken)
+                    return _remove(state, taken)
                 return Inconsistent(f"{describe_value(outcome.values[0])} was not in the queue")
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         # Even a dequeue that found nothing rules out some of the states of a ``Choice``.
@@ -147,21 +147,21 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
 
     ``first`` holds the next element to come out, or nothing if the queue is empty.
     """
-    if outcome is None or tuple(identity(value) for value in outcome.values) == first:
+    if outcome is None or tuple(value_key(value) for value in outcome.values) == first:
         return None
-    took = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
-    there = f"{describe_identity(first[0])} was next" if first else "the queue was empty"
-    return f"{there}, {took or 'the dequeue found nothing'}"
+    actual = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
+    expected = f"{describe_identity(first[0])} was next" if first else "the queue was empty"
+    return f"{expected}, {actual or 'the dequeue found nothing'}"
 
 
-def _without(state: QueueState, element: Hashable) -> QueueState:
-    at = state.index(element)
-    return state[:at] + state[at + 1 :]
+def _remove(state: QueueState, element: Hashable) -> QueueState:
+    index = state.index(element)
+    return state[:index] + state[index + 1 :]
 
 
-def _rank(element: Hashable) -> tuple[str, Any]:
-    value = value_of(element)
+def _sort_key(element: Hashable) -> tuple[str, Any]:
+    value = value_from_key(element)
     if isinstance(value, tuple):
-        return "tuple", tuple(_rank(identity(part)) for part in value)
+        return "tuple", tuple(_sort_key(value_key(part)) for part in value)
     is_unordered = isinstance(value, frozenset | dict)
     return type(value).__name__, describe_identity(element) if is_unordered else value

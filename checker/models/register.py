@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import UNTOLD, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
+from hearsay.histories.call import UNREPORTED, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity, same, value_of
+from hearsay.histories.values import strict_equal, value_from_key, value_key
 
 RegisterState: TypeAlias = Hashable
-"""The ``identity`` of the value that the register holds."""
+"""The ``value_key`` of the value that the register holds."""
 
 
 class CasRegister(Model[RegisterState]):
@@ -29,7 +29,7 @@ class CasRegister(Model[RegisterState]):
 
     def __init__(self, initial: Scalar = None) -> None:
         """Create a register that holds ``initial`` before the first write."""
-        self.initial: RegisterState = identity(initial)
+        self.initial: RegisterState = value_key(initial)
 
     def step(
         self, state: RegisterState, call: Call, outcome: Ok | None
@@ -37,21 +37,21 @@ class CasRegister(Model[RegisterState]):
         """Return the state afterwards, or why the answer cannot be given in ``state``."""
         match call:
             case Read():
-                if outcome is None or identity(outcome.values[0]) == state:
+                if outcome is None or value_key(outcome.values[0]) == state:
                     return state
-                return _held(state, "the read answered", outcome.values[0])
+                return _mismatch(state, "the read answered", outcome.values[0])
             case Write(value=value):
-                return identity(value)
+                return value_key(value)
             case CompareAndSet(expected=expected, replacement=replacement):
-                swapped = state == identity(expected)
-                if outcome is not None and outcome.values[0] == UNTOLD:
+                swapped = state == value_key(expected)
+                if outcome is not None and outcome.values[0] == UNREPORTED:
                     if swapped:
-                        return _held(state, "the cas did not find", expected)
-                elif outcome is not None and identity(outcome.values[0]) != state:
-                    return _held(state, "the cas found", outcome.values[0])
-                return identity(replacement) if swapped else state
+                        return _mismatch(state, "the cas did not find", expected)
+                elif outcome is not None and value_key(outcome.values[0]) != state:
+                    return _mismatch(state, "the cas found", outcome.values[0])
+                return value_key(replacement) if swapped else state
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether the call is a read, or a compare-and-set that changes nothing."""
@@ -61,11 +61,11 @@ class CasRegister(Model[RegisterState]):
             case Write():
                 return False
             case CompareAndSet(expected=expected, replacement=replacement):
-                if same(expected, replacement):
+                if strict_equal(expected, replacement):
                     return True
-                return outcome is not None and not same(outcome.values[0], expected)
+                return outcome is not None and not strict_equal(outcome.values[0], expected)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def installs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value stored by a write, or by a compare-and-set that may have succeeded."""
@@ -73,35 +73,35 @@ class CasRegister(Model[RegisterState]):
             case Read():
                 return None
             case Write(value=value):
-                return identity(value)
+                return value_key(value)
             case CompareAndSet(replacement=replacement):
-                return None if self.observes_only(call, outcome) else identity(replacement)
+                return None if self.observes_only(call, outcome) else value_key(replacement)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value that the register must hold for this call, or None if any value fits.
 
         An answered call needs the value that its client got back. An indeterminate compare-and-set
-        needs its expected value, since it has no effect otherwise. An ``UNTOLD`` one needs any
+        needs its expected value, since it has no effect otherwise. An ``UNREPORTED`` one needs any
         other value, which this method cannot say: see ``shortcuts.model_for``.
         """
         match call:
             case Read():
-                return None if outcome is None else identity(outcome.values[0])
+                return None if outcome is None else value_key(outcome.values[0])
             case Write():
                 return None
             case CompareAndSet(expected=expected):
                 found = expected if outcome is None else outcome.values[0]
-                return None if found == UNTOLD else identity(found)
+                return None if found == UNREPORTED else value_key(found)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def describe(self, state: RegisterState) -> str:
-        return describe_value(value_of(state))
+        return describe_value(value_from_key(state))
 
 
-def _held(state: RegisterState, verb: str, value: Value) -> Inconsistent:
+def _mismatch(state: RegisterState, verb: str, value: Value) -> Inconsistent:
     return Inconsistent(
-        f"the register held {describe_value(value_of(state))}, {verb} {describe_value(value)}"
+        f"the register held {describe_value(value_from_key(state))}, {verb} {describe_value(value)}"
     )

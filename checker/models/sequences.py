@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.models.store import describe_identity, wrong_read
+from hearsay.checker.models.store import describe_identity, read_mismatch
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Append, Call, Ok, Read
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 ListState: TypeAlias = tuple[Hashable, ...]
-"""The elements as hashable keys (see ``identity``), oldest first."""
+"""The elements as hashable keys (see ``value_key``), oldest first."""
 
 
 class AppendList(Model[ListState]):
@@ -29,13 +29,13 @@ class AppendList(Model[ListState]):
     def step(self, state: ListState, call: Call, outcome: Ok | None) -> ListState | Inconsistent:
         match call:
             case Append(element=element):
-                return *state, identity(element)
+                return *state, value_key(element)
             case Read():
                 if outcome is None or _elements(outcome) == state:
                     return state
-                return wrong_read("list", outcome.values[0], state)
+                return read_mismatch("list", outcome.values[0], state)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
@@ -44,15 +44,15 @@ class AppendList(Model[ListState]):
             case Append():
                 return False
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        return (identity(call.element),) if isinstance(call, Append) else ()
+        return (value_key(call.element),) if isinstance(call, Append) else ()
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         if outcome is None or not outcome.values or not isinstance(outcome.values[0], tuple):
             return ()
-        return tuple(identity(element) for element in outcome.values[0])
+        return tuple(value_key(element) for element in outcome.values[0])
 
     def describe(self, state: ListState) -> str:
         return f"[{excerpt([describe_identity(element) for element in state])}]"
@@ -60,4 +60,4 @@ class AppendList(Model[ListState]):
 
 def _elements(outcome: Ok) -> Hashable:
     value = outcome.values[0]
-    return () if value is None else identity(value)
+    return () if value is None else value_key(value)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.models.store import describe_identity, wrong_read
+from hearsay.checker.models.store import describe_identity, read_mismatch
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Add,
     Call,
     Contains,
@@ -22,7 +22,7 @@ from hearsay.histories.call import (
     Value,
 )
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 SetState: TypeAlias = frozenset[Hashable]
 """The elements as (type, value) pairs, so that 1 differs from True."""
@@ -43,20 +43,28 @@ class SetModel(Model[SetState]):
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call:
             case Add(element=element):
-                return state | {identity(element)}
+                return state | {value_key(element)}
             case Remove(element=element):
-                found = identity(element) in state
-                after: SetState | Inconsistent = state - {identity(element)}
-                return after if _agrees(outcome, found) else _was(element, found)
+                found = value_key(element) in state
+                after: SetState | Inconsistent = state - {value_key(element)}
+                return (
+                    after
+                    if _answer_matches(outcome, found)
+                    else _membership_mismatch(element, found)
+                )
             case Contains(element=element):
-                found = identity(element) in state
-                return state if _agrees(outcome, found) else _was(element, found)
+                found = value_key(element) in state
+                return (
+                    state
+                    if _answer_matches(outcome, found)
+                    else _membership_mismatch(element, found)
+                )
             case Read():
-                if outcome is None or _is_all(outcome.values[0], state):
+                if outcome is None or _equals_state(outcome.values[0], state):
                     return state
-                return wrong_read("set", outcome.values[0], state)
+                return read_mismatch("set", outcome.values[0], state)
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
@@ -67,14 +75,14 @@ class SetModel(Model[SetState]):
             case Add():
                 return False
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         match call:
             case Add(element=element):
-                return (("added", identity(element)),)
+                return (("added", value_key(element)),)
             case Remove(element=element) if not self.observes_only(call, outcome):
-                return (("removed", identity(element)),)
+                return (("removed", value_key(element)),)
             case _:
                 return ()
 
@@ -82,13 +90,13 @@ class SetModel(Model[SetState]):
         answer = None if outcome is None or not outcome.values else outcome.values[0]
         match call:
             case Add(element=element):
-                return (("removed", identity(element)),)
+                return (("removed", value_key(element)),)
             case Remove(element=element) if not self.observes_only(call, outcome):
-                return (("added", identity(element)),)
+                return (("added", value_key(element)),)
             case Contains(element=element) if answer is True:
-                return (("added", identity(element)),)
+                return (("added", value_key(element)),)
             case Read() if isinstance(answer, tuple):
-                return tuple(("added", identity(element)) for element in answer)
+                return tuple(("added", value_key(element)) for element in answer)
             case _:
                 return ()
 
@@ -102,7 +110,7 @@ class RepeatingSet(SetModel):
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):
-                outcome = Ok(tuple({identity(each): each for each in listed}.values()))
+                outcome = Ok(tuple({value_key(each): each for each in listed}.values()))
             case _:
                 pass
         return super().step(state, call, outcome)
@@ -117,17 +125,17 @@ class UniqueIds(Model[SetState]):
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         if not isinstance(call, GenerateId):
-            raise ForeignCall(self.name, call)
+            raise UnknownCall(self.name, call)
         if outcome is None:
             return state
-        given = identity(outcome.values[0])
+        given = value_key(outcome.values[0])
         if given in state:
             return Inconsistent(f"{describe_value(outcome.values[0])} had been given out already")
         return state | {given}
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         if not isinstance(call, GenerateId):
-            raise ForeignCall(self.name, call)
+            raise UnknownCall(self.name, call)
         return outcome is None
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
@@ -140,15 +148,15 @@ class UniqueIds(Model[SetState]):
         return f"{len(state)} given out"
 
 
-def _agrees(outcome: Ok | None, found: bool) -> bool:
-    return outcome is None or outcome.values[0] is found or outcome.values[0] == UNTOLD
+def _answer_matches(outcome: Ok | None, found: bool) -> bool:
+    return outcome is None or outcome.values[0] is found or outcome.values[0] == UNREPORTED
 
 
-def _was(element: Scalar, found: bool) -> Inconsistent:
+def _membership_mismatch(element: Scalar, found: bool) -> Inconsistent:
     return Inconsistent(f"{describe_value(element)} was {'' if found else 'not '}in the set")
 
 
-def _is_all(answer: Value, state: SetState) -> bool:
+def _equals_state(answer: Value, state: SetState) -> bool:
     if not isinstance(answer, tuple) or len(answer) != len(state):
         return answer is None and not state
-    return {identity(element) for element in answer} == state
+    return {value_key(element) for element in answer} == state

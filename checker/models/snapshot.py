@@ -9,7 +9,7 @@ from copy import copy, deepcopy
 from enum import Enum
 from typing import Any, Final, cast
 
-from hearsay.histories.values import FrozenDict, identity
+from hearsay.histories.values import FrozenDict, value_key
 
 _ATOMS: Final = frozenset({int, str, bytes, type(None), type})
 _CONTAINERS: Final = frozenset({tuple, list, frozenset, set, dict})
@@ -19,10 +19,10 @@ class Snapshot:
     """A state that nobody can change. Two are equal if their contents and all their types are.
 
     Attributes:
-        hides_order: True if equality ignores the order of some dict's entries.
+        ignores_dict_order: True if equality ignores the order of some dict's entries.
     """
 
-    __slots__ = ("_contents", "_copy", "_hash", "_state", "hides_order")
+    __slots__ = ("_contents", "_copy", "_hash", "_state", "ignores_dict_order")
 
     def __init__(self, state: Any, *, ordered: bool) -> None:
         """Take over ``state``; the order of a dict's entries counts only if ``ordered``.
@@ -30,7 +30,7 @@ class Snapshot:
         Raises:
             TypeError: Some part of ``state`` cannot be compared.
         """
-        walk = _Walk(ordered=ordered)
+        walk = _StateWalker(ordered=ordered)
         self._contents = walk.contents(state)
         self._hash = hash(self._contents)
         is_flat = walk.mutables == 1 and type(state) in (dict, list, set)
@@ -38,7 +38,7 @@ class Snapshot:
         deep = _copy_plain if is_tree else deepcopy
         self._copy = None if not walk.mutables else copy if is_flat else deep
         self._state = state
-        self.hides_order = bool(walk.dicts)
+        self.ignores_dict_order = bool(walk.dicts)
 
     def __hash__(self) -> int:
         return self._hash
@@ -55,7 +55,7 @@ class Snapshot:
         if self._copy is copy:
             return dict(reversed(self._state.items()))
         state = self.copy()
-        walk = _Walk(ordered=False)
+        walk = _StateWalker(ordered=False)
         walk.contents(state)
         for each in walk.dicts.values():
             for key in reversed(list(each)):
@@ -74,7 +74,7 @@ def _copy_plain(part: Any) -> Any:
 
 
 @dataclasses.dataclass(slots=True, kw_only=True)
-class _Walk:
+class _StateWalker:
     """One pass over a state; ``dicts`` collects, by ``id``, those whose order it ignored."""
 
     ordered: bool
@@ -88,7 +88,7 @@ class _Walk:
         if kind in _ATOMS:
             return cast("Hashable", part)
         if kind is FrozenDict:
-            return kind, identity(part)
+            return kind, value_key(part)
         if kind is bool or kind is float or isinstance(part, Enum):
             return kind, part  # The type tells True from 1.
         self.is_plain &= kind in _CONTAINERS

@@ -8,7 +8,7 @@ from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.histories.call import Call, Ok
 
 
-class StandIn(Model[Any]):
+class ModelProxy(Model[Any]):
     """A deterministic model that behaves like ``model``, whose ``step`` may return a ``Choice``.
 
     Its state is a state of ``model``, or a ``Choice`` of all that ``model`` could be in. An order
@@ -16,19 +16,19 @@ class StandIn(Model[Any]):
     Scott 1959).
     """
 
-    def __init__(self, model: Model[Any], claims: frozenset[str]) -> None:
-        """Stand in for ``model``, and repeat only these of its ``claims`` (see ``shortcuts``)."""
+    def __init__(self, model: Model[Any], hints: frozenset[str]) -> None:
+        """Stand in for ``model``, and repeat only these of its ``hints`` (see ``shortcuts``)."""
         self.model = model
         self.name = model.name
         self.initial = model.initial
         self.independent_keys = model.independent_keys
-        for name in claims:
+        for name in hints:
             setattr(self, name, getattr(model, name))
 
     def step(self, state: Any, call: Call, outcome: Ok | None) -> Any:
         if not isinstance(state, Choice):
             after = self._step_one(state, call, outcome)
-            return _one_of(after.states) if isinstance(after, Choice) else after
+            return _state_or_choice(after.states) if isinstance(after, Choice) else after
         reached: list[Any] = []
         reasons: list[str] = []
         for each in state.states:
@@ -37,7 +37,7 @@ class StandIn(Model[Any]):
                 reasons.append(after.reason)
             else:
                 reached += after.states if isinstance(after, Choice) else (after,)
-        return _one_of(reached) if reached else Inconsistent(min(reasons))
+        return _state_or_choice(reached) if reached else Inconsistent(min(reasons))
 
     def describe(self, state: Any) -> str:
         states = state.states if isinstance(state, Choice) else (state,)
@@ -50,6 +50,6 @@ class StandIn(Model[Any]):
         return self.model.describe(state)
 
 
-def _one_of(states: Any) -> Any:
+def _state_or_choice(states: Any) -> Any:
     distinct = frozenset(states)
     return Choice(distinct) if len(distinct) > 1 else next(iter(distinct))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias, assert_never
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.abridging import describe_difference
 from hearsay.histories.call import (
@@ -21,12 +21,12 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.values import identity, value_of
+from hearsay.histories.values import value_from_key, value_key
 
 StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
 """Pairs of a key and its value, sorted by key.  Absent keys are left out.
 
-Values are tagged with their types by the function ``identity``, so that 1 differs from True.
+Values are tagged with their types by the function ``value_key``, so that 1 differs from True.
 """
 
 
@@ -47,23 +47,23 @@ class KeyValueStore(Model[StoreState]):
         held = dict(state)
         answers = iter(() if outcome is None else outcome.values)
         for micro in call.micro:
-            now = held.get(micro.key, _ABSENT)
+            current = held.get(micro.key, _ABSENT)
             match micro:
                 case Read():
                     if outcome is None:
                         continue
                     answer = next(answers)
-                    if identity(answer) != now and (answer, now) != ((), _ABSENT):
+                    if value_key(answer) != current and (answer, current) != ((), _ABSENT):
                         return Inconsistent(
-                            f"{describe_key(micro.key)} held {describe_identity(now)}, "
+                            f"{describe_key(micro.key)} held {describe_identity(current)}, "
                             f"the transaction read {describe_value(answer)}"
                         )
                 case Write(value=value):
-                    held[micro.key] = identity(value)
+                    held[micro.key] = value_key(value)
                 case Append(element=element):
-                    held[micro.key] = (*_elements(now), identity(element))
+                    held[micro.key] = (*_elements(current), value_key(element))
                 case Send() | Poll() | Commit() | ListCommitted():
-                    raise ForeignCall(self.name, call)
+                    raise UnknownCall(self.name, call)
                 case _:
                     assert_never(micro)
         return tuple(sorted((key, value) for key, value in held.items() if value != _ABSENT))
@@ -77,9 +77,9 @@ class KeyValueStore(Model[StoreState]):
         for micro in call.micro:
             match micro:
                 case Write(key=key, value=value):
-                    yield key, identity(value)
+                    yield key, value_key(value)
                 case Append(key=key, element=element):
-                    yield key, identity(element)
+                    yield key, value_key(element)
                 case Read() | Send() | Poll() | Commit() | ListCommitted():
                     pass
                 case _:
@@ -93,7 +93,7 @@ class KeyValueStore(Model[StoreState]):
         for micro, answer in zip(reads, outcome.values, strict=True):
             # A list may have been appended to, or written as a whole.
             for value in (*answer, answer) if isinstance(answer, tuple) else (answer,):
-                yield micro.key, identity(value)
+                yield micro.key, value_key(value)
 
     def describe(self, state: StoreState) -> str:
         return (
@@ -104,7 +104,7 @@ class KeyValueStore(Model[StoreState]):
 
     def _require_known(self, call: Call) -> None:
         if not isinstance(call, Txn):
-            raise ForeignCall(self.name, call)
+            raise UnknownCall(self.name, call)
 
 
 class MultiRegister(KeyValueStore):
@@ -115,10 +115,10 @@ class MultiRegister(KeyValueStore):
     def _require_known(self, call: Call) -> None:
         super()._require_known(call)
         if isinstance(call, Txn) and any(isinstance(micro, Append) for micro in call.micro):
-            raise ForeignCall(self.name, call)
+            raise UnknownCall(self.name, call)
 
 
-_ABSENT: Hashable = identity(None)
+_ABSENT: Hashable = value_key(None)
 
 
 def _elements(value: Hashable) -> tuple[Hashable, ...]:
@@ -126,19 +126,19 @@ def _elements(value: Hashable) -> tuple[Hashable, ...]:
 
 
 def _is_list(value: Hashable) -> bool:
-    """Return whether ``value``, as tagged by ``identity()``, stands for a list and not a scalar."""
+    """Return whether ``value``, as tagged by ``value_key()``, stands for a list and not a scalar."""
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 
 def describe_identity(value: Hashable) -> str:
-    """Describe as text the original value behind ``value``, a result of ``identity``."""
-    return describe_value(value_of(value))
+    """Describe as text the original value behind ``value``, a result of ``value_key``."""
+    return describe_value(value_from_key(value))
 
 
-def wrong_read(whole: str, answer: object, held: Iterable[Hashable]) -> Inconsistent:
-    """Say how a read differs from a list or set (``whole``) with these ``identity`` elements."""
+def read_mismatch(container: str, answer: object, held: Iterable[Hashable]) -> Inconsistent:
+    """Say how a read differs from a list or set (``container``) with these ``value_key`` elements."""
     if not isinstance(answer, tuple | None):
-        return Inconsistent(f"the read answered {describe_value(answer)}, which is no {whole}")
-    values = map(value_of, held)
-    due = sorted(values, key=describe_value) if isinstance(held, frozenset) else values
-    return Inconsistent(f"the read {describe_difference(answer or (), due)}")
+        return Inconsistent(f"the read answered {describe_value(answer)}, which is no {container}")
+    values = map(value_from_key, held)
+    expected = sorted(values, key=describe_value) if isinstance(held, frozenset) else values
+    return Inconsistent(f"the read {describe_difference(answer or (), expected)}")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.call import UNREPORTED, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
 from hearsay.histories.notation import describe_value
 
 
@@ -46,12 +46,12 @@ class Text(Model[str]):
                 swapped = state == (expected or "")
                 if outcome is not None:
                     found = outcome.values[0]
-                    if swapped if found == UNTOLD else text_of(outcome) != state:
+                    if swapped if found == UNREPORTED else text_of(outcome) != state:
                         was, answer = describe_value(state), describe_value(found)
                         return Inconsistent(f"the text was {was}, the call found {answer}")
                 return text if swapped else state
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
@@ -62,7 +62,7 @@ class Text(Model[str]):
             case Append(element=str() as text):
                 return not text
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def describe(self, state: str) -> str:
         return describe_value(state)

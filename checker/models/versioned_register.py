@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Ok, Put, Read
 from hearsay.histories.notation import describe_value
-from hearsay.histories.values import identity, value_of
+from hearsay.histories.values import value_from_key, value_key
 
 VersionedState: TypeAlias = tuple[Hashable, int]
 """The pair (value tagged with its type, version); the version is 0 before the first put."""
@@ -26,7 +26,7 @@ class VersionedRegister(Model[VersionedState]):
 
     name = "versioned-kv"
     independent_keys = True
-    initial: VersionedState = (identity(None), 0)
+    initial: VersionedState = (value_key(None), 0)
 
     def step(
         self, state: VersionedState, call: Call, outcome: Ok | None
@@ -41,15 +41,15 @@ class VersionedRegister(Model[VersionedState]):
                     return Inconsistent(
                         f"the version was {version}, but the put for version {call.version} {verb}"
                     )
-                return (identity(call.value), version + 1) if fits else state
+                return (value_key(call.value), version + 1) if fits else state
             case Read():
-                if outcome is None or _seen(outcome) == state:
+                if outcome is None or _state_read(outcome) == state:
                     return state
                 answer = describe_value(outcome.values[0])
                 held = self.describe(state)
                 return Inconsistent(f"the key held {held}, but the read answered {answer}")
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
@@ -58,19 +58,21 @@ class VersionedRegister(Model[VersionedState]):
             case Read():
                 return True
             case _:
-                raise ForeignCall(self.name, call)
+                raise UnknownCall(self.name, call)
 
     def describe(self, state: VersionedState) -> str:
         value, version = state
-        return f"{describe_value(value_of(value))}, version {version}" if version else "nothing"
+        return (
+            f"{describe_value(value_from_key(value))}, version {version}" if version else "nothing"
+        )
 
 
-def _seen(outcome: Ok) -> Hashable:
+def _state_read(outcome: Ok) -> Hashable:
     """Convert a read's answer to a ``VersionedState``; return None if the answer is malformed."""
     match outcome.values[0]:
         case None | ():
             return VersionedRegister.initial
         case (value, int() as version):
-            return identity(value), version
+            return value_key(value), version
         case _:
             return None

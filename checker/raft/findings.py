@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final, Protocol
 
-from hearsay.checker.two_logs import TwoLogs
+from hearsay.checker.two_logs import LogDiff
 from hearsay.checker.verdict import Anomaly, InvariantScope, Observations, Valid
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -67,7 +67,7 @@ class Invariant(Enum):
         return self.value[1]
 
 
-NEEDS: Final = {
+REQUIRED_EVIDENCE: Final = {
     Invariant.ELECTION_SAFETY: "clear roles with terms of two nodes, by status or role_changed",
     Invariant.TERMS: "a new term or a restart of a leader, by status or role_changed events",
     Invariant.DETERMINISM: "two digests of one state, by status or applied events",
@@ -81,9 +81,9 @@ NEEDS: Final = {
     Invariant.COMMIT_POINTS: "booted and committed events",
     Invariant.LEADER_APPEND_ONLY: "booted, role_changed, appended and truncated events",
 }
-"""The least evidence for each invariant, the cheapest first; the others need ``COMPLETE``."""
+"""The least evidence for each invariant, the cheapest first; the others need ``COMPLETE_TRACES``."""
 
-COMPLETE: Final = "complete traces"
+COMPLETE_TRACES: Final = "complete traces"
 
 
 class Witness(Protocol):
@@ -97,7 +97,7 @@ class Witness(Protocol):
         """Return its time in nanoseconds, if it has one."""
 
 
-def who(first: Witness, second: Witness) -> str:
+def describe_nodes(first: Witness, second: Witness) -> str:
     """Name the nodes of two witnesses, as the subject of a sentence."""
     if first.node == second.node:
         return f"{first.node}, at two different times,"
@@ -105,7 +105,7 @@ def who(first: Witness, second: Witness) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class TraceRef:
     """One event of a node's trace; ``line`` is its position in that trace, counted from 1."""
 
     node: str
@@ -118,7 +118,7 @@ class Sighting:
 
     def __str__(self) -> str:
         event = self.event
-        contents = "".join(f", {name} {value}" for name, value in _contents(event).items())
+        contents = "".join(f", {name} {value}" for name, value in _entry_fields(event).items())
         digests = "".join(
             f", {name.replace('_', ' ')} {getattr(event, name):016x}"
             for name in event.__struct_fields__
@@ -129,9 +129,9 @@ class Sighting:
             f" (line {self.line} of its trace)"
         )
 
-    def difference_from(self, other: Sighting) -> str:
+    def difference_from(self, other: TraceRef) -> str:
         """Return the fields in which two appended entries differ, to end a sentence; else ""."""
-        own, others = _contents(self.event), _contents(other.event)
+        own, others = _entry_fields(self.event), _entry_fields(other.event)
         differences = [
             f"{name} {value} on {self.node}, but {others[name]} on {other.node}"
             for name, value in own.items()
@@ -140,7 +140,7 @@ class Sighting:
         return f": {'; '.join(differences)}" if differences else ""
 
 
-def _contents(event: NodeEvent) -> dict[str, str]:
+def _entry_fields(event: NodeEvent) -> dict[str, str]:
     """Return the fields of the entry that ``event`` appends, as far as its node recorded them."""
     if not isinstance(event, Appended):
         return {}
@@ -154,14 +154,14 @@ def is_wiped(event: Booted) -> bool:
 
 
 @dataclass(slots=True)
-class _Finding:
-    """The first violation of an invariant; ``seen_on`` counts all of its violations, per node."""
+class _Violation:
+    """The first violation of an invariant; ``count_by_node`` counts all of its violations, per node."""
 
     explanation: str
-    sightings: tuple[Witness, ...]
+    witnesses: tuple[Witness, ...]
     blamed: Witness | None
-    seen_on: Counter[str]
-    logs: TwoLogs | None
+    count_by_node: Counter[str]
+    logs: LogDiff | None
 
 
 class Violations:
@@ -170,13 +170,13 @@ class Violations:
     Attributes:
         checked: The invariants that were exercised: some evidence could have broken them.  A fact
             that was compared with no other is no such evidence.
-        needs: The evidence that would exercise an invariant.
+        required_evidence: The evidence that would exercise an invariant.
     """
 
     def __init__(self) -> None:
         self.checked: set[Invariant] = set()
-        self.needs = dict(NEEDS)
-        self._found: dict[Invariant, _Finding] = {}
+        self.required_evidence = dict(REQUIRED_EVIDENCE)
+        self._found: dict[Invariant, _Violation] = {}
 
     def __bool__(self) -> bool:
         return bool(self._found)
@@ -188,46 +188,46 @@ class Violations:
         self,
         invariant: Invariant,
         explanation: str,
-        *sightings: Witness | None,
+        *witnesses: Witness | None,
         blamed: Witness | None = None,
-        logs: TwoLogs | None = None,
+        logs: LogDiff | None = None,
     ) -> None:
-        """Record a violation; ``sightings`` are the events that prove it, the decisive one last.
+        """Record a violation; ``witnesses`` are the events that prove it, the decisive one last.
 
         If ``blamed`` is given, the anomaly takes its time and node from that event alone.
         ``logs`` has excerpts of two logs that should agree.
         """
-        events = tuple(sighting for sighting in sightings if sighting is not None)
-        first = _Finding(explanation, events, blamed, Counter(), logs)
+        events = tuple(witness for witness in witnesses if witness is not None)
+        first = _Violation(explanation, events, blamed, Counter(), logs)
         found = self._found.setdefault(invariant, first)
-        found.seen_on[events[-1].node] += 1
+        found.count_by_node[events[-1].node] += 1
 
-    def blame_commit(self, wrong: Sighting) -> None:
+    def blame_commit(self, commit: TraceRef) -> None:
         """Blame the consequences of a premature commit on the leader that made it.
 
-        ``wrong`` is the commit. Say n1 committed entry 7 without a majority, applied it, and n2
+        ``commit`` is the commit. Say n1 committed entry 7 without a majority, applied it, and n2
         later applied a different entry 7. That second violation is then reported at the event in
         which n1 applied the entry. The same holds if n1 committed the entry or acknowledged it to a
         client.
         """
-        assert isinstance(wrong.event, Committed), "the event to blame must be a commit"
+        assert isinstance(commit.event, Committed), "the event to blame must be a commit"
         for found in self._found.values():
-            for seen in found.sightings:
+            for witness in found.witnesses:
                 if (
-                    isinstance(seen, Sighting)
-                    and isinstance(seen.event, Committed | Applied | Answered)
-                    and seen.node == wrong.node
-                    and seen.line >= wrong.line
-                    and seen.event.term == wrong.event.term
-                    and seen.event.index <= wrong.event.index
+                    isinstance(witness, TraceRef)
+                    and isinstance(witness.event, Committed | Applied | Answered)
+                    and witness.node == commit.node
+                    and witness.line >= commit.line
+                    and witness.event.term == commit.event.term
+                    and witness.event.index <= commit.event.index
                 ):
-                    found.blamed = seen
+                    found.blamed = witness
 
     def copy(self) -> Violations:
         other = Violations()
-        other.checked, other.needs = set(self.checked), dict(self.needs)
+        other.checked, other.required_evidence = set(self.checked), dict(self.required_evidence)
         other._found = {
-            invariant: replace(found, seen_on=found.seen_on.copy())
+            invariant: replace(found, count_by_node=found.count_by_node.copy())
             for invariant, found in self._found.items()
         }
         return other
@@ -238,13 +238,13 @@ class Violations:
         return InvariantScope(
             checked=tuple(each.kind for each in Invariant if each in checked),
             unchecked={
-                each.kind: self.needs.get(each, COMPLETE)
-                for each in (*NEEDS, *Invariant)
+                each.kind: self.required_evidence.get(each, COMPLETE_TRACES)
+                for each in (*REQUIRED_EVIDENCE, *Invariant)
                 if each not in checked
             },
         )
 
-    def valid(self, observed: Observations, note: str) -> Valid:
+    def valid_verdict(self, observed: Observations, note: str) -> Valid:
         """Return the verdict that the invariants that were exercised hold."""
         scope = self.scope()
         some = f"{len(scope.checked)} of Raft's {len(Invariant)}"
@@ -261,21 +261,23 @@ class Violations:
         )
 
 
-def _anomaly(invariant: Invariant, finding: _Finding) -> Anomaly:
-    details = [str(sighting) for sighting in finding.sightings]
-    if (count := finding.seen_on.total()) > 1:
-        nodes = ", ".join(f"{node}: {times:,}" for node, times in sorted(finding.seen_on.items()))
+def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
+    details = [str(witness) for witness in violation.witnesses]
+    if (count := violation.count_by_node.total()) > 1:
+        nodes = ", ".join(
+            f"{node}: {times:,}" for node, times in sorted(violation.count_by_node.items())
+        )
         details.append(f"found {count:,} times ({nodes}); this is the first")
-    shown = finding.sightings if finding.blamed is None else (finding.blamed,)
-    times = [sighting.at for sighting in shown if sighting.at is not None]
+    shown = violation.witnesses if violation.blamed is None else (violation.blamed,)
+    times = [witness.at for witness in shown if witness.at is not None]
     return Anomaly(
         kind=invariant.kind,
         source=invariant.source,
         evidence=(),
-        explanation=finding.explanation,
+        explanation=violation.explanation,
         details=tuple(details),
-        logs=finding.logs,
+        logs=violation.logs,
         since=min(times, default=None),
         at=max(times, default=None),
-        nodes=tuple(dict.fromkeys(sighting.node for sighting in shown)),
+        nodes=tuple(dict.fromkeys(witness.node for witness in shown)),
     )

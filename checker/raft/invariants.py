@@ -14,25 +14,25 @@ from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.quantities import counted_phrase
+from hearsay.histories.quantities import format_count_phrase
 
-EVENTS_PER_LOOK: Final = 4_096
+EVENTS_PER_DEADLINE_CHECK: Final = 4_096
 """A check of traces looks at its deadline once in this many events."""
 
 
-class OutOfTime(Exception):
-    """A ``Source`` has stopped at its deadline; the message says how far it got."""
+class DeadlineExceeded(Exception):
+    """A ``FactSource`` has stopped at its deadline; the message says how far it got."""
 
 
-Source: TypeAlias = Callable[[Ledger], Observations]
+FactSource: TypeAlias = Callable[[Ledger], Observations]
 """A function that enters the facts of some evidence in a ledger, and says what it has used.
 
 It reports what one node alone shows to ``ledger.findings``, and calls ``ledger.finish``.  It
-may raise ``OutOfTime``.
+may raise ``DeadlineExceeded``.
 """
 
 
-def check_invariants(sources: Iterable[Source]) -> Verdict | None:
+def check_invariants(sources: Iterable[FactSource]) -> Verdict | None:
     """Check each invariant for which the ``sources`` have evidence.
 
     Returns:
@@ -40,25 +40,26 @@ def check_invariants(sources: Iterable[Source]) -> Verdict | None:
         there was evidence for none.  If a source ran out of time, all but ``Invalid`` becomes
         ``Inconclusive``.
     """
-    findings = Violations()
+    violations = Violations()
     leaders: dict[int, Witness] = {}
-    seen = []
+    observations = []
     unfinished = None
     for source in sources:
         try:
-            seen.append(source(Ledger(findings, leaders)))
-        except OutOfTime as stop:
+            observations.append(source(Ledger(violations, leaders)))
+        except DeadlineExceeded as stop:
             unfinished = Inconclusive(Cause.TIME_LIMIT, str(stop))
-    if findings:
-        return Invalid(findings.anomalies(), scope=findings.scope(), undecided=unfinished)
-    if unfinished is not None or not findings.checked:
+    if violations:
+        return Invalid(violations.anomalies(), scope=violations.scope(), undecided=unfinished)
+    if unfinished is not None or not violations.checked:
         return unfinished
-    seen = [each for each in seen if each.used]
+    observations = [each for each in observations if each.used]
     observed = Observations(
-        used=sum(each.used for each in seen), what=", ".join(each.what for each in seen)
+        used=sum(each.used for each in observations),
+        what=", ".join(each.what for each in observations),
     )
-    note = ", ".join(counted_phrase(each.used, each.what) for each in seen)
-    return findings.valid(observed, note)
+    note = ", ".join(format_count_phrase(each.used, each.what) for each in observations)
+    return violations.valid_verdict(observed, note)
 
 
 def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -> Verdict:
@@ -77,16 +78,16 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
     """
     monitor = RaftMonitor()
     for count, (_, node, event) in enumerate(merge(*_streams(traces), key=_time)):
-        if count % EVENTS_PER_LOOK == 0 and budget.deadline():
-            return _cut_short(monitor, Cause.TIME_LIMIT, f"after {count:,} events")
+        if count % EVENTS_PER_DEADLINE_CHECK == 0 and budget.deadline():
+            return _aborted_verdict(monitor, Cause.TIME_LIMIT, f"after {count:,} events")
         try:
             monitor.feed(node, event)
         except MalformedTrace as problem:
-            return _cut_short(monitor, Cause.INCOMPLETE_EVIDENCE, str(problem))
+            return _aborted_verdict(monitor, Cause.INCOMPLETE_EVIDENCE, str(problem))
     return monitor.finish()
 
 
-def _cut_short(monitor: RaftMonitor, cause: Cause, detail: str) -> Verdict:
+def _aborted_verdict(monitor: RaftMonitor, cause: Cause, detail: str) -> Verdict:
     """Return the verdict of an aborted check: invalid if it found anomalies, else inconclusive."""
     found = monitor.anomalies()
     return Invalid(found) if found else Inconclusive(cause, detail)
@@ -97,10 +98,10 @@ def _streams(
 ) -> Iterator[Iterable[tuple[int, str, NodeEvent]]]:
     """Yield one stream of (time, node, event) for each node; its times never decrease."""
     for node in sorted(traces):
-        yield zip(_times(traces[node]), repeat(node), traces[node], strict=False)
+        yield zip(_monotonic_times(traces[node]), repeat(node), traces[node], strict=False)
 
 
-def _times(events: Sequence[NodeEvent]) -> Iterator[int]:
+def _monotonic_times(events: Sequence[NodeEvent]) -> Iterator[int]:
     """Yield the time of each event of one node, raised where needed so that it never decreases.
 
     Merging the traces of all nodes by these times keeps each node's events in their order.

@@ -19,45 +19,47 @@ class KnownLog:
 
     def __init__(self) -> None:
         self._entries: dict[int, KnownEntry] = {}  # By ascending index.
-        self._contested: set[int] = set()
-        self._fresh: set[int] = set()
+        self._ever_truncated: set[int] = set()
+        self._written_since_boot: set[int] = set()
         """The indexes that were written in this life."""
         self._end: int | None = None
         """No entry is beyond this index; ``None`` if nothing is known."""
-        self._furthest = 0
+        self._max_index = 0
         self._committed = 0
 
     def get(self, index: int) -> KnownEntry | None:
         """Return the entry at ``index``, if it is certain."""
-        is_certain = index not in self._contested or index in self._fresh
+        is_certain = index not in self._ever_truncated or index in self._written_since_boot
         return self._entries.get(index) if is_certain else None
 
-    def last(self, here: Witness) -> KnownEntry | None:
+    def last(self, witness: Witness) -> KnownEntry | None:
         """Return an entry at which the log ends, or before which it does."""
         if self._end is None:
             return None
-        return self.get(self._end) or KnownEntry(self._end, None, None, here)
+        return self.get(self._end) or KnownEntry(self._end, None, None, witness)
 
     def restart(self) -> None:
-        self._fresh.clear()
+        self._written_since_boot.clear()
         if self._end is not None:
-            self._end = self._furthest
+            self._end = self._max_index
 
     def recover(self, last: KnownEntry) -> None:
         """Record that the node has restarted with a log that ends with ``last``."""
-        self._furthest = max(self._furthest, last.index)
+        self._max_index = max(self._max_index, last.index)
         if self.confirm(last) is None:
-            self._replace(last)
+            self._reset_to(last)
         self._end = last.index
 
     def append(self, entry: KnownEntry) -> None:
         """Record an entry.  Unless the log has it already, it replaces all from its index on."""
-        own = self.get(entry.index)
-        if own is not None and not own.contradicts(entry):
+        stored = self.get(entry.index)
+        if stored is not None and not stored.contradicts(entry):
             self._end = max(self._end or 0, entry.index)
             return
         end = entry.index
-        if own is None or own.term is None:  # The entry may be an old one, and keep its successors.
+        if (
+            stored is None or stored.term is None
+        ):  # The entry may be an old one, and keep its successors.
             end = max(self._end or 0, end)
         self.truncate(entry.index)
         self._put(entry)
@@ -65,30 +67,30 @@ class KnownLog:
 
     def truncate(self, index: int) -> None:
         while self._entries and next(reversed(self._entries)) >= index:
-            self._contested.add(self._entries.popitem()[0])
+            self._ever_truncated.add(self._entries.popitem()[0])
         if self._end is not None:
             self._end = min(self._end, index - 1)
 
     def install(self, last: KnownEntry) -> None:
         """Record a snapshot of another node, which ends with ``last``."""
-        own = self.get(last.index)
-        if own is None or own.term is None or own.term != last.term:
-            self._replace(last)
+        stored = self.get(last.index)
+        if stored is None or stored.term is None or stored.term != last.term:
+            self._reset_to(last)
         self._end = max(self._end or 0, last.index)
-        self._furthest = max(self._furthest, last.index)
+        self._max_index = max(self._max_index, last.index)
 
     def confirm(self, entry: KnownEntry) -> KnownEntry | None:
         """Return the log's version of an entry that the node says it has, if that is certain.
 
         If their terms differ, a snapshot has replaced the log without a word, and it is forgotten.
         """
-        own = self.get(entry.index)
+        stored = self.get(entry.index)
         if self._end is not None and entry.index > self._end:
-            self._end, self._furthest = entry.index, max(self._furthest, entry.index)
-        if own is not None and entry.term is not None and own.term not in (None, entry.term):
-            self._replace(entry)
+            self._end, self._max_index = entry.index, max(self._max_index, entry.index)
+        if stored is not None and entry.term is not None and stored.term not in (None, entry.term):
+            self._reset_to(entry)
             return None
-        return own
+        return stored
 
     def commit(self, index: int) -> Iterator[KnownEntry]:
         """Yield the certain entries up to ``index`` that no earlier call has yielded."""
@@ -101,7 +103,7 @@ class KnownLog:
             self._committed = index
             yield from filter(None, map(self.get, range(first, index + 1)))
 
-    def _replace(self, last: KnownEntry) -> None:
+    def _reset_to(self, last: KnownEntry) -> None:
         """Forget all entries but ``last``."""
         end = self._end
         self.truncate(0)
@@ -111,5 +113,5 @@ class KnownLog:
 
     def _put(self, entry: KnownEntry) -> None:
         self._entries[entry.index] = entry
-        self._fresh.add(entry.index)
-        self._furthest = max(self._furthest, entry.index)
+        self._written_since_boot.add(entry.index)
+        self._max_index = max(self._max_index, entry.index)

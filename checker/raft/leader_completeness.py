@@ -9,9 +9,9 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 
-from hearsay.checker.raft.findings import Sighting
-from hearsay.checker.raft.prefix import Prefix, common, holds, side_by_side
-from hearsay.checker.two_logs import TwoLogs
+from hearsay.checker.raft.findings import TraceRef
+from hearsay.checker.raft.prefix import Prefix, common_prefix, has_prefix, side_by_side
+from hearsay.checker.two_logs import LogDiff
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,43 +24,43 @@ class TermPrefix:
 
     term: int
     prefix: Prefix
-    sighting: Sighting
+    ref: TraceRef
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class MissingEntries:
     """A violation: a new leader lacks entries committed or acknowledged in an earlier term.
 
-    ``promise`` is the log that ends with those entries, and ``election`` is the new leader's log.
+    ``required`` is the log that ends with those entries, and ``election`` is the new leader's log.
     """
 
-    promise: TermPrefix
+    required: TermPrefix
     election: TermPrefix
 
     @property
     def index(self) -> int:
         """Return the index of the first committed or acknowledged entry that the leader lacks."""
-        return common(self.promise.prefix, self.election.prefix).index + 1
+        return common_prefix(self.required.prefix, self.election.prefix).index + 1
 
-    def logs(self, promised: str) -> TwoLogs:
-        """Return excerpts of both logs; ``promised`` is "committed" or "acknowledged"."""
-        promise, election = self.promise, self.election
+    def logs(self, label: str) -> LogDiff:
+        """Return excerpts of both logs; ``label`` is "committed" or "acknowledged"."""
+        required, election = self.required, self.election
         return side_by_side(
-            (f"{promise.sighting.node}, {promised} in term {promise.term}", promise.prefix),
-            (f"{election.sighting.node}, elected in term {election.term}", election.prefix),
+            (f"{required.ref.node}, {label} in term {required.term}", required.prefix),
+            (f"{election.ref.node}, elected in term {election.term}", election.prefix),
         )
 
 
-class Completeness:
+class LeaderCompleteness:
     """Checks that each new leader holds everything committed or acknowledged in earlier terms.
 
     A log prefix that was committed or acknowledged is called a *promise*. Promises and elections
     may be recorded in any order. Comparing every promise with every leader's log would be slow, so
     two summaries are kept, both sorted by term:
 
-    1. A new leader's log is compared with ``_joins[k]``, the longest promise in the terms up to
-       ``_promise_terms[k]``. That promise contains the others, unless two conflict (``_branched``).
-    2. A new promise is compared with ``_meets[k]``, the common prefix of the logs of all leaders
+    1. A new leader's log is compared with ``_longest_required[k]``, the longest promise in the terms up to
+       ``_required_terms[k]``. That promise contains the others, unless two conflict (``_has_diverged``).
+    2. A new promise is compared with ``_common_prefixes[k]``, the common prefix of the logs of all leaders
        elected in term ``_election_terms[k]`` or later.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
@@ -68,73 +68,77 @@ class Completeness:
 
     def __init__(self, root: Prefix) -> None:
         self._root = root
-        self._promises: dict[int, list[TermPrefix]] = {}
-        self._promise_terms: list[int] = []
-        self._joins: list[Prefix] = []
-        self._branched = False
+        self._required: dict[int, list[TermPrefix]] = {}
+        self._required_terms: list[int] = []
+        self._longest_required: list[Prefix] = []
+        self._has_diverged = False
         self._elections: dict[int, list[TermPrefix]] = {}
         self._election_terms: list[int] = []
-        self._meets: list[Prefix] = []
+        self._common_prefixes: list[Prefix] = []
 
-    def record_promise(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
+    def record_required(self, term: int, prefix: Prefix, ref: TraceRef) -> MissingEntries | None:
         """Record that leaders after ``term`` must hold ``prefix``; return a violation, if any."""
-        records = self._promises.setdefault(term, [])
-        record = TermPrefix(term, prefix, sighting)
+        records = self._required.setdefault(term, [])
+        record = TermPrefix(term, prefix, ref)
         if not add_longest(records, record):
             return None
-        self._join(term, prefix)
+        self._update_longest(term, prefix)
         later = bisect_right(self._election_terms, term)
-        if later == len(self._meets) or holds(self._meets[later], prefix):
+        if later == len(self._common_prefixes) or has_prefix(self._common_prefixes[later], prefix):
             return None
         for election_term in self._election_terms[later:]:
             for election in self._elections[election_term]:
-                if not holds(election.prefix, prefix):
-                    return Gap(record, election)
+                if not has_prefix(election.prefix, prefix):
+                    return MissingEntries(record, election)
         raise AssertionError("the cached common prefix of the leaders' logs is too short")
 
-    def record_election(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
+    def record_election(self, term: int, prefix: Prefix, ref: TraceRef) -> MissingEntries | None:
         """Record that a leader of ``term`` was elected with the log ``prefix``.
 
         Return a violation if that log lacks an entry committed or acknowledged in an earlier term.
         """
-        election = TermPrefix(term, prefix, sighting)
+        election = TermPrefix(term, prefix, ref)
         self._elections.setdefault(term, []).append(election)
-        self._meet(term, prefix)
-        earlier = bisect_left(self._promise_terms, term)
-        if not earlier or (not self._branched and holds(prefix, self._joins[earlier - 1])):
+        self._update_common(term, prefix)
+        earlier = bisect_left(self._required_terms, term)
+        if not earlier or (
+            not self._has_diverged and has_prefix(prefix, self._longest_required[earlier - 1])
+        ):
             return None
-        for promise_term in self._promise_terms[:earlier]:
-            for promise in self._promises[promise_term]:
-                if not holds(prefix, promise.prefix):
-                    return Gap(promise, election)
+        for required_term in self._required_terms[:earlier]:
+            for required in self._required[required_term]:
+                if not has_prefix(prefix, required.prefix):
+                    return MissingEntries(required, election)
         return None
 
-    def _join(self, term: int, prefix: Prefix) -> None:
-        place = bisect_left(self._promise_terms, term)
-        if place == len(self._promise_terms) or self._promise_terms[place] != term:
-            self._promise_terms.insert(place, term)
-            self._joins.insert(place, self._joins[place - 1] if place else self._root)
-        for k in range(place, len(self._joins)):
-            if holds(self._joins[k], prefix):
+    def _update_longest(self, term: int, prefix: Prefix) -> None:
+        position = bisect_left(self._required_terms, term)
+        if position == len(self._required_terms) or self._required_terms[position] != term:
+            self._required_terms.insert(position, term)
+            self._longest_required.insert(
+                position, self._longest_required[position - 1] if position else self._root
+            )
+        for k in range(position, len(self._longest_required)):
+            if has_prefix(self._longest_required[k], prefix):
                 return
-            if not holds(prefix, self._joins[k]):
-                self._branched = True
+            if not has_prefix(prefix, self._longest_required[k]):
+                self._has_diverged = True
                 return
-            self._joins[k] = prefix
+            self._longest_required[k] = prefix
 
-    def _meet(self, term: int, prefix: Prefix) -> None:
-        place = bisect_left(self._election_terms, term)
-        if place == len(self._election_terms):
+    def _update_common(self, term: int, prefix: Prefix) -> None:
+        position = bisect_left(self._election_terms, term)
+        if position == len(self._election_terms):
             self._election_terms.append(term)
-            self._meets.append(prefix)
-            place -= 1
-        elif self._election_terms[place] != term:
-            self._election_terms.insert(place, term)
-            self._meets.insert(place, self._meets[place])
-        for k in range(place, -1, -1):
-            if holds(prefix, self._meets[k]):
+            self._common_prefixes.append(prefix)
+            position -= 1
+        elif self._election_terms[position] != term:
+            self._election_terms.insert(position, term)
+            self._common_prefixes.insert(position, self._common_prefixes[position])
+        for k in range(position, -1, -1):
+            if has_prefix(prefix, self._common_prefixes[k]):
                 return
-            self._meets[k] = common(self._meets[k], prefix)
+            self._common_prefixes[k] = common_prefix(self._common_prefixes[k], prefix)
 
 
 def add_longest(records: list[TermPrefix], record: TermPrefix) -> bool:
@@ -143,8 +147,8 @@ def add_longest(records: list[TermPrefix], record: TermPrefix) -> bool:
     Return whether ``record`` was added.
     """
     for known in records:
-        if holds(known.prefix, record.prefix):
+        if has_prefix(known.prefix, record.prefix):
             return False
-    records[:] = [known for known in records if not holds(record.prefix, known.prefix)]
+    records[:] = [known for known in records if not has_prefix(record.prefix, known.prefix)]
     records.append(record)
     return True

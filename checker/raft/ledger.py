@@ -9,19 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from hearsay.checker.raft.findings import Invariant, Violations, Witness, who
-from hearsay.checker.two_logs import CONTEXT, LabelledLog, TwoLogs, two_logs
+from hearsay.checker.raft.findings import Invariant, Violations, Witness, describe_nodes
+from hearsay.checker.two_logs import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs
 from hearsay.histories.cluster.poll import LogEntry
 
 
 @dataclass(frozen=True, slots=True)
 class KnownEntry:
-    """What ``seen`` shows of the log entry at ``index``; ``None`` stands for what it does not."""
+    """What ``witness`` shows of the log entry at ``index``; ``None`` stands for what it does not."""
 
     index: int
     term: int | None
     digest: int | str | None
-    seen: Witness
+    witness: Witness
 
     def __str__(self) -> str:
         return f"entry {self.index}" + ("" if self.term is None else f" of term {self.term}")
@@ -37,41 +37,41 @@ class _LeaderLog:
 
     term: int
     last: KnownEntry
-    seen: Witness
+    witness: Witness
 
 
 class Ledger:
     """The facts from one source, and the checks between them.
 
-    Each method notes in ``findings`` which invariants it has exercised.  Digests of different
+    Each method notes in ``violations`` which invariants it has exercised.  Digests of different
     sources need not be comparable, so each source has its own ledger; they share ``leaders``.
     """
 
-    def __init__(self, findings: Violations, leaders: dict[int, Witness]) -> None:
-        self.findings = findings
+    def __init__(self, violations: Violations, leaders: dict[int, Witness]) -> None:
+        self.violations = violations
         self.leaders = leaders
         self._entries: dict[tuple[int, int | None], KnownEntry] = {}
-        self._before: dict[tuple[int, int | None], tuple[KnownEntry, KnownEntry]] = {}
+        self._predecessors: dict[tuple[int, int | None], tuple[KnownEntry, KnownEntry]] = {}
         self._first_of_term: dict[int, KnownEntry] = {}
         self._committed: dict[int, KnownEntry] = {}
-        self._dated: dict[int, KnownEntry] = {}
+        self._by_commit_term: dict[int, KnownEntry] = {}
         """For each term, the last entry that is known to have been committed by then."""
-        self._undated: dict[int, KnownEntry] = {}
+        self._by_entry_term: dict[int, KnownEntry] = {}
         """For each term, its last entry that was committed, nobody knows in which term."""
         self._leader_logs: list[_LeaderLog] = []
         self._applied: dict[int, KnownEntry] = {}
         self._results: dict[tuple[object, ...], tuple[int | str, Witness]] = {}
         self._states: dict[int, tuple[int | str, Witness]] = {}
 
-    def record_leader(self, term: int, here: Witness) -> None:
-        """Record that ``here.node`` led ``term``."""
-        first = self.leaders.setdefault(term, here)
-        if first.node != here.node:
-            self.findings.report(
+    def record_leader(self, term: int, witness: Witness) -> None:
+        """Record that ``witness.node`` led ``term``."""
+        first = self.leaders.setdefault(term, witness)
+        if first.node != witness.node:
+            self.violations.report(
                 Invariant.ELECTION_SAFETY,
-                f"{first.node} and {here.node} were both leader of term {term}",
+                f"{first.node} and {witness.node} were both leader of term {term}",
                 first,
-                here,
+                witness,
             )
 
     def record_entry(self, entry: KnownEntry, before: KnownEntry | None) -> None:
@@ -82,27 +82,27 @@ class Ledger:
         """
         if entry.term is None:
             return
-        place = (entry.index, entry.term)
+        position = (entry.index, entry.term)
         if entry.index <= self._first_of_term.setdefault(entry.term, entry).index:
             self._first_of_term[entry.term] = entry
         if entry.digest is not None:
-            other = self._entries.setdefault(place, entry)
-            self._note_comparison(Invariant.LOG_MATCHING, other, entry)
+            other = self._entries.setdefault(position, entry)
+            self._mark_exercised(Invariant.LOG_MATCHING, other, entry)
             if other.contradicts(entry):
                 self._report_logs(
                     Invariant.LOG_MATCHING,
-                    f"{who(other.seen, entry.seen)} had different entries of term {entry.term} at"
+                    f"{describe_nodes(other.witness, entry.witness)} had different entries of term {entry.term} at"
                     f" index {entry.index}",
                     [other],
                     [entry],
                 )
         if before is not None and before.term is not None:
-            other_before, other = self._before.setdefault(place, (before, entry))
-            self._note_comparison(Invariant.LOG_MATCHING, other, entry)
+            other_before, other = self._predecessors.setdefault(position, (before, entry))
+            self._mark_exercised(Invariant.LOG_MATCHING, other, entry)
             if other_before.term != before.term:
                 self._report_logs(
                     Invariant.LOG_MATCHING,
-                    f"{who(other.seen, entry.seen)} both had an {entry}, but the entry before it is"
+                    f"{describe_nodes(other.witness, entry.witness)} both had an {entry}, but the entry before it is"
                     f" of term {other_before.term} in one log and of term {before.term} in the"
                     " other",
                     [other_before, other],
@@ -112,65 +112,65 @@ class Ledger:
     def record_commit(self, entry: KnownEntry, by_term: int | None = None) -> None:
         """Record that ``entry`` is committed: in ``by_term`` or earlier, if that is known."""
         if by_term is not None:
-            _keep_last(self._dated, by_term, entry)
+            _keep_last(self._by_commit_term, by_term, entry)
         if entry.term is not None:
-            _keep_last(self._undated, entry.term, entry)
+            _keep_last(self._by_entry_term, entry.term, entry)
         elif entry.digest is None:
             return
-        self._note_comparison(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
-        if other := _contradicted(self._committed, entry):
+        self._mark_exercised(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
+        if other := _merge_or_conflict(self._committed, entry):
             self._report_logs(
                 Invariant.COMMITTED_AGREE,
-                f"{who(other.seen, entry.seen)} committed {_different(other, entry)}",
+                f"{describe_nodes(other.witness, entry.witness)} committed {_describe_conflict(other, entry)}",
                 [other],
                 [entry],
             )
 
-    def record_leader_log(self, term: int, last: KnownEntry, here: Witness) -> None:
+    def record_leader_log(self, term: int, last: KnownEntry, witness: Witness) -> None:
         """Record that the log of the leader of ``term`` ended with ``last``, while it led.
 
         The entries before ``last`` are those that ``record_entry`` has been told of.
         """
-        self._leader_logs.append(_LeaderLog(term, last, here))
+        self._leader_logs.append(_LeaderLog(term, last, witness))
 
     def record_apply(self, entry: KnownEntry, result: int | str | None) -> None:
         """Record that a node applied ``entry``; ``result`` is a digest of what came of it."""
-        here = entry.seen
+        witness = entry.witness
         if entry.index in self._applied and (entry.term, entry.digest) != (None, None):
-            self.findings.checked.add(Invariant.STATE_MACHINE_SAFETY)
-        if other := _contradicted(self._applied, entry):
+            self.violations.checked.add(Invariant.STATE_MACHINE_SAFETY)
+        if other := _merge_or_conflict(self._applied, entry):
             self._report_logs(
                 Invariant.STATE_MACHINE_SAFETY,
-                f"{who(other.seen, here)} applied {_different(other, entry)}",
+                f"{describe_nodes(other.witness, witness)} applied {_describe_conflict(other, entry)}",
                 [other],
                 [entry],
             )
         if result is None:
             return
         # Nodes that applied another entry than the first must still agree on its result.
-        which = (entry.index, entry.term, entry.digest) if other else (entry.index,)
-        if which in self._results:
-            self.findings.checked.add(Invariant.DETERMINISM)
-        known, first = self._results.setdefault(which, (result, here))
+        key = (entry.index, entry.term, entry.digest) if other else (entry.index,)
+        if key in self._results:
+            self.violations.checked.add(Invariant.DETERMINISM)
+        known, first = self._results.setdefault(key, (result, witness))
         if known != result:
-            self.findings.report(
+            self.violations.report(
                 Invariant.DETERMINISM,
-                f"{who(first, here)} applied the same {entry} with different results",
+                f"{describe_nodes(first, witness)} applied the same {entry} with different results",
                 first,
-                here,
+                witness,
             )
 
-    def record_state(self, index: int, digest: int | str, here: Witness) -> None:
+    def record_state(self, index: int, digest: int | str, witness: Witness) -> None:
         """Record the digest of a node's state when it had applied the log up to ``index``."""
         if index in self._states:
-            self.findings.checked.add(Invariant.DETERMINISM)
-        known, first = self._states.setdefault(index, (digest, here))
+            self.violations.checked.add(Invariant.DETERMINISM)
+        known, first = self._states.setdefault(index, (digest, witness))
         if known != digest:
-            self.findings.report(
+            self.violations.report(
                 Invariant.DETERMINISM,
-                f"{who(first, here)} had different states after applying entry {index}",
+                f"{describe_nodes(first, witness)} had different states after applying entry {index}",
                 first,
-                here,
+                witness,
             )
 
     def finish(self, *, knows_all_terms: bool = False) -> None:
@@ -180,57 +180,61 @@ class Ledger:
         So a commit without a date binds a leader only if all later leaders lack the entry, too,
         which can be told only if the ledger ``knows_all_terms`` that had a leader.
         """
-        logs = sorted((*self._leader_logs, *self._logs_by_entries()), key=lambda log: log.term)
+        logs = sorted((*self._leader_logs, *self._inferred_leader_logs()), key=lambda log: log.term)
         terms = self.leaders.keys() | self._first_of_term.keys()
-        undated = self._undated if knows_all_terms else {}
-        if logs and _last_before(self._dated | undated, logs[-1].term):
-            self.findings.checked.add(Invariant.LEADER_COMPLETENESS)
+        by_entry_term = self._by_entry_term if knows_all_terms else {}
+        if logs and _last_before(self._by_commit_term | by_entry_term, logs[-1].term):
+            self.violations.checked.add(Invariant.LEADER_COMPLETENESS)
         for log in logs:
-            if (entry := _last_before(self._dated, log.term)) and self._lacks(log, entry):
+            if (entry := _last_before(self._by_commit_term, log.term)) and self._lacks(log, entry):
                 self._report_gap(log, entry)
-            elif (entry := _last_before(undated, log.term)) and self._lacks(log, entry):
+            elif (entry := _last_before(by_entry_term, log.term)) and self._lacks(log, entry):
                 later = [each for each in logs if each.term > log.term]
                 lacking = {each.term for each in later if self._lacks(each, entry)}
                 if all(term <= log.term or term in lacking for term in terms):
                     self._report_gap(log, entry)
 
-    def _note_comparison(
+    def _mark_exercised(
         self, invariant: Invariant, known: KnownEntry | None, entry: KnownEntry
     ) -> None:
         """Count ``invariant`` as exercised, unless one node has only shown its entry again."""
-        if known is not None and known.seen.node != entry.seen.node:
-            self.findings.checked.add(invariant)
+        if known is not None and known.witness.node != entry.witness.node:
+            self.violations.checked.add(invariant)
 
-    def _logs_by_entries(self) -> Iterable[_LeaderLog]:
+    def _inferred_leader_logs(self) -> Iterable[_LeaderLog]:
         """Yield what each term's first entry tells of the log of the leader that created it."""
         for term, first in self._first_of_term.items():
-            unknown = KnownEntry(first.index - 1, None, None, first.seen)
-            before, _ = self._before.get((first.index, term), (unknown, first))
-            yield _LeaderLog(term, before, first.seen)
+            unknown = KnownEntry(first.index - 1, None, None, first.witness)
+            before, _ = self._predecessors.get((first.index, term), (unknown, first))
+            yield _LeaderLog(term, before, first.witness)
 
     def _lacks(self, log: _LeaderLog, entry: KnownEntry) -> bool:
         """Return whether ``log`` certainly lacks ``entry``."""
-        own = log.last
-        while own.index > entry.index and (link := self._before.get((own.index, own.term))):
-            own = link[0]
-        if own.index < entry.index or (own.index == entry.index and own.contradicts(entry)):
+        current = log.last
+        while current.index > entry.index and (
+            link := self._predecessors.get((current.index, current.term))
+        ):
+            current = link[0]
+        if current.index < entry.index or (
+            current.index == entry.index and current.contradicts(entry)
+        ):
             return True
-        return own.term is not None and entry.term is not None and own.term < entry.term
+        return current.term is not None and entry.term is not None and current.term < entry.term
 
     def _report_gap(self, log: _LeaderLog, entry: KnownEntry) -> None:
         elected = self.leaders.get(log.term)
         first = self._first_of_term.get(log.term)
         leader = f"{elected.node} was" if elected else "a node was"
-        self.findings.report(
+        self.violations.report(
             Invariant.LEADER_COMPLETENESS,
-            f"{leader} leader of term {log.term} without {entry}, which {entry.seen.node} knew to"
+            f"{leader} leader of term {log.term} without {entry}, which {entry.witness.node} knew to"
             " be committed in an earlier term",
-            entry.seen,
-            log.seen,
-            blamed=elected or log.seen,
+            entry.witness,
+            log.witness,
+            blamed=elected or log.witness,
             logs=self._side_by_side(
                 Invariant.LEADER_COMPLETENESS,
-                (f"{entry.seen.node}, committed", [entry]),
+                (f"{entry.witness.node}, committed", [entry]),
                 (f"leader of term {log.term}", [log.last, *([first] if first else [])]),
             ),
         )
@@ -243,18 +247,18 @@ class Ledger:
         other: Sequence[KnownEntry],
     ) -> None:
         """Report two logs that should agree; each is given by its last entries."""
-        left, right = one[-1].seen, other[-1].seen
+        left, right = one[-1].witness, other[-1].witness
         logs = self._side_by_side(invariant, (left.node, one), (right.node, other))
-        self.findings.report(invariant, explanation, left, right, logs=logs)
+        self.violations.report(invariant, explanation, left, right, logs=logs)
 
     def _side_by_side(
         self,
         invariant: Invariant,
         left: tuple[str, Sequence[KnownEntry]],
         right: tuple[str, Sequence[KnownEntry]],
-    ) -> TwoLogs | None:
+    ) -> LogDiff | None:
         """Return excerpts of two labelled logs, unless ``invariant`` has its proof already."""
-        if invariant in self.findings:
+        if invariant in self.violations:
             return None
         one, other = self._log_ending_with(left[1]), self._log_ending_with(right[1])
         if not one or not other:
@@ -269,20 +273,24 @@ class Ledger:
         )
         if (differs_at := next(differing, None)) is None:
             return None
-        place = indexes.index(differs_at)
-        around = indexes[max(place - CONTEXT, 0) : place + CONTEXT + 1]  # Indexes may leap.
-        return two_logs(_shown(left[0], one), _shown(right[0], other), differs_at, *around, last)
+        position = indexes.index(differs_at)
+        around = indexes[
+            max(position - CONTEXT_ENTRIES, 0) : position + CONTEXT_ENTRIES + 1
+        ]  # Indexes may leap.
+        return diff_logs(
+            _labelled_log(left[0], one), _labelled_log(right[0], other), differs_at, *around, last
+        )
 
     def _log_ending_with(self, last: Sequence[KnownEntry]) -> dict[int, KnownEntry]:
         """Return the entries of a log by index, as far back as their terms are known."""
         log = {entry.index: entry for entry in last if entry.term is not None}
-        own = last[0]
-        while link := self._before.get((own.index, own.term)):
-            own = log[link[0].index] = link[0]
+        current = last[0]
+        while link := self._predecessors.get((current.index, current.term)):
+            current = log[link[0].index] = link[0]
         return log
 
 
-def _shown(label: str, log: dict[int, KnownEntry]) -> LabelledLog:
+def _labelled_log(label: str, log: dict[int, KnownEntry]) -> LabelledLog:
     known = {
         index: LogEntry(index, entry.term, "" if entry.digest is None else entry.digest)
         for index, entry in log.items()
@@ -295,7 +303,7 @@ def _differ(one: object, other: object) -> bool:
     return one is not None and other is not None and one != other
 
 
-def _contradicted(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry | None:
+def _merge_or_conflict(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry | None:
     """Return what ``known`` has at the entry's index, if that differs; else add to it."""
     first = known.setdefault(entry.index, entry)
     if first.contradicts(entry):
@@ -307,13 +315,13 @@ def _contradicted(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry
     return None
 
 
-def _different(one: KnownEntry, other: KnownEntry) -> str:
-    said = f"different entries at index {one.index}"
+def _describe_conflict(one: KnownEntry, other: KnownEntry) -> str:
+    message = f"different entries at index {one.index}"
     if one.term is None or other.term is None:
-        return said
+        return message
     if one.term == other.term:
-        return f"{said}, both of term {one.term}"
-    return f"{said}: one of term {one.term}, one of term {other.term}"
+        return f"{message}, both of term {one.term}"
+    return f"{message}: one of term {one.term}, one of term {other.term}"
 
 
 def _keep_last(by_term: dict[int, KnownEntry], term: int, entry: KnownEntry) -> None:

@@ -6,7 +6,7 @@ from hashlib import blake2b
 from struct import Struct, error
 from typing import Final
 
-EMPTY: Final = 0
+EMPTY_DIGEST: Final = 0
 """The digest of the log without entries."""
 
 
@@ -17,7 +17,7 @@ class OutOfRange(ValueError):
 _LINK: Final = Struct(">QQQ")
 
 
-def link(previous: int, term: int, digest: int) -> int:
+def chain_digest(previous: int, term: int, digest: int) -> int:
     """Return a log's digest after appending an entry; ``previous`` is the digest before that.
 
     ``term`` and ``digest`` describe the new entry. The arguments and the result are unsigned 64-bit

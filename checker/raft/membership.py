@@ -2,149 +2,153 @@
 
 from __future__ import annotations
 
-from hearsay.checker.raft.findings import Invariant, Sighting, Violations
-from hearsay.checker.raft.prefix import Prefix, holds
+from hearsay.checker.raft.findings import Invariant, TraceRef, Violations
+from hearsay.checker.raft.prefix import Prefix, has_prefix
 from hearsay.histories.cluster.trace import MembershipChanged
 
 
 class ReportedMemberships:
     """Checks that all nodes agree on who the voters are after each membership change."""
 
-    def __init__(self, findings: Violations) -> None:
-        self._findings = findings
-        self._named: dict[Prefix, tuple[tuple[str, ...], Sighting]] = {}
+    def __init__(self, violations: Violations) -> None:
+        self._violations = violations
+        self._changes: dict[Prefix, tuple[tuple[str, ...], TraceRef]] = {}
         self._initial: dict[str, tuple[str, ...]] = {}
-        self._counted: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], Sighting]] = {}
+        self._voters_used: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], TraceRef]] = {}
 
     @property
     def has_changes(self) -> bool:
-        return bool(self._named)
+        return bool(self._changes)
 
-    def name(self, entry: Prefix, voters: tuple[str, ...], here: Sighting) -> None:
+    def record_change(self, entry: Prefix, voters: tuple[str, ...], ref: TraceRef) -> None:
         """Record that, according to one node, ``entry`` changes the membership to ``voters``."""
-        known, first = self._named.setdefault(entry, (voters, here))
+        known, first = self._changes.setdefault(entry, (voters, ref))
         if known != voters:
             how = "lists them in another order:" if set(known) == set(voters) else "says"
-            self._findings.report(
+            self._violations.report(
                 Invariant.MEMBERSHIP,
                 f"from entry {entry.index} of term {entry.term} on, {first.node} says the voters"
-                f" are {', '.join(known)}, but {here.node} {how} {', '.join(voters)}",
+                f" are {', '.join(known)}, but {ref.node} {how} {', '.join(voters)}",
                 first,
-                here,
+                ref,
             )
 
-    def start_with(self, node: str, voters: tuple[str, ...]) -> None:
+    def record_initial(self, node: str, voters: tuple[str, ...]) -> None:
         """Record the initial voters of ``node``, used while its log has no membership change."""
         self._initial.setdefault(node, voters)
 
-    def record_voters(
-        self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting
-    ) -> None:
+    def record_voters(self, log: Prefix, voters: tuple[str, ...], line: int, ref: TraceRef) -> None:
         """Record that a node treats ``voters`` as the membership while its log is ``log``.
 
         ``line`` is the line of the node's trace at which it adopted these voters. Its log may grow
         while it keeps them; a later call with the same node and ``line`` replaces the earlier one.
         """
-        self._counted[here.node, line] = (log, voters, here)
+        self._voters_used[ref.node, line] = (log, voters, ref)
 
-    def finish(self, findings: Violations) -> None:
+    def finish(self, violations: Violations) -> None:
         """Report each node that used a set of voters different from the one in its own log."""
-        for log, voters, here in self._counted.values():
-            expected, seen = self._in_force(log, here.node)
+        for log, voters, ref in self._voters_used.values():
+            expected, seen = self._effective_voters(log, ref.node)
             if voters != expected:
-                findings.report(
+                violations.report(
                     Invariant.MEMBERSHIP,
-                    f"{here.node} took the voters to be {', '.join(voters)}, but its log names"
+                    f"{ref.node} took the voters to be {', '.join(voters)}, but its log names"
                     f" {', '.join(expected)}",
                     seen,
-                    here,
+                    ref,
                 )
 
-    def _in_force(self, log: Prefix, node: str) -> tuple[tuple[str, ...], Sighting | None]:
-        naming = [entry for entry in self._named if holds(log, entry)]
-        if not naming:
+    def _effective_voters(self, log: Prefix, node: str) -> tuple[tuple[str, ...], TraceRef | None]:
+        changes = [entry for entry in self._changes if has_prefix(log, entry)]
+        if not changes:
             return self._initial[node], None
-        return self._named[max(naming, key=lambda entry: entry.index)]
+        return self._changes[max(changes, key=lambda entry: entry.index)]
 
-    def since(self, log: list[Prefix]) -> int:
+    def last_change_index(self, log: list[Prefix]) -> int:
         """Return the index of the last membership change in ``log``, or 0 if it has none."""
-        return next((entry.index for entry in reversed(log) if entry in self._named), 0)
+        return next((entry.index for entry in reversed(log) if entry in self._changes), 0)
 
 
-class Electorate:
+class NodeMembership:
     """The current voters of one node, set by the last membership change in its log.
 
     A membership change takes effect as soon as it is in the log, even before it is committed
     (Ongaro 2014, section 4.1).
     """
 
-    def __init__(self, node: str, memberships: ReportedMemberships, findings: Violations) -> None:
+    def __init__(self, node: str, memberships: ReportedMemberships, violations: Violations) -> None:
         self.voters: tuple[str, ...] = ()
         self._node = node
         self._memberships = memberships
-        self._findings = findings
-        self._since = 0
-        self._seen: Sighting | None = None
+        self._violations = violations
+        self._change_index = 0
+        self._change_ref: TraceRef | None = None
 
-    def record_boot(self, voters: tuple[str, ...], log: list[Prefix], here: Sighting) -> None:
-        self.voters, self._since, self._seen = voters, self._memberships.since(log), here
+    def record_boot(self, voters: tuple[str, ...], log: list[Prefix], ref: TraceRef) -> None:
+        self.voters, self._change_index, self._change_ref = (
+            voters,
+            self._memberships.last_change_index(log),
+            ref,
+        )
 
-    def counts(self, log: Prefix, here: Sighting) -> None:
+    def record_voters_used(self, log: Prefix, ref: TraceRef) -> None:
         """Record whom the node regards as voters, to check later that its ``log`` agrees.
 
         This is called when the node restarts, leads or commits.
         """
-        if log.index and self._seen is not None:
-            self._memberships.record_voters(log, self.voters, self._seen.line, here)
+        if log.index and self._change_ref is not None:
+            self._memberships.record_voters(log, self.voters, self._change_ref.line, ref)
 
-    def record_change(self, event: MembershipChanged, log: list[Prefix], here: Sighting) -> None:
+    def record_change(self, event: MembershipChanged, log: list[Prefix], ref: TraceRef) -> None:
         """Check and record new voters.  ``log[i]`` is the node's log up to index i."""
         if 0 < event.index < len(log):
-            self._memberships.name(log[event.index], event.voters, here)
+            self._memberships.record_change(log[event.index], event.voters, ref)
         elif event.index and log:
             self._report(
                 f"{self._node} says the voters are {', '.join(event.voters)} from entry"
                 f" {event.index} on, but its log ends at index {len(log) - 1}",
-                here,
+                ref,
             )
-        if event.index > self._since:
-            self._check_step(event, here)
-        self.voters, self._since, self._seen = event.voters, event.index, here
+        if event.index > self._change_index:
+            self._check_single_change(event, ref)
+        self.voters, self._change_index, self._change_ref = event.voters, event.index, ref
 
-    def record_snapshot(self, index: int, here: Sighting) -> None:
+    def record_snapshot(self, index: int, ref: TraceRef) -> None:
         """Record that a snapshot up to ``index`` was installed.
 
         A snapshot may skip over several membership changes at once.
         """
-        self._since = max(self._since, index)
-        self._seen = here
+        self._change_index = max(self._change_index, index)
+        self._change_ref = ref
 
-    def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
+    def check_change_allowed(
+        self, event: MembershipChanged, term: int, committed: Prefix, ref: TraceRef
+    ) -> None:
         """Check that the node, as leader, is allowed to begin a membership change now.
 
         Call this before the method ``record_change``.
         """
-        if self._since > committed.index:
+        if self._change_index > committed.index:
             self._report(
                 f"{self._node}, leader of term {term}, began to change the membership at entry"
-                f" {event.index} before the change at entry {self._since} was committed",
-                here,
+                f" {event.index} before the change at entry {self._change_index} was committed",
+                ref,
             )
         if committed.term != term:
             self._report(
                 f"{self._node}, leader of term {term}, began to change the membership at entry"
                 f" {event.index} before it had committed an entry of its own term",
-                here,
+                ref,
             )
 
-    def _check_step(self, event: MembershipChanged, here: Sighting) -> None:
+    def _check_single_change(self, event: MembershipChanged, ref: TraceRef) -> None:
         changed = set(self.voters) ^ set(event.voters)
         if len(changed) > 1:
             self._report(
                 f"{self._node} changed the voters from {', '.join(self.voters)} to"
                 f" {', '.join(event.voters)} in one step, at entry {event.index}",
-                here,
+                ref,
             )
 
-    def _report(self, explanation: str, here: Sighting) -> None:
-        self._findings.report(Invariant.MEMBERSHIP, explanation, self._seen, here)
+    def _report(self, explanation: str, ref: TraceRef) -> None:
+        self._violations.report(Invariant.MEMBERSHIP, explanation, self._change_ref, ref)

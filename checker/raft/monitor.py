@@ -6,13 +6,13 @@ from collections import deque
 from typing import Final, assert_never
 
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.cluster import Cluster, TraceEvidence
-from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
+from hearsay.checker.raft.cluster import ClusterMonitor, TraceGaps
+from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, is_wiped
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.log_digest import OutOfRange
 from hearsay.checker.raft.prefix import Prefix
-from hearsay.checker.raft.replica import Replica
-from hearsay.checker.raft.votes import Ballot
+from hearsay.checker.raft.replica import ReplicaMonitor
+from hearsay.checker.raft.votes import VoteMonitor
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -23,7 +23,7 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     NodeEvent,
     Persisted,
-    PositionTold,
+    PositionSent,
     PullFailed,
     RoleChanged,
     SnapshotInstalled,
@@ -33,7 +33,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Truncated,
     Voted,
-    VoteTold,
+    VoteSent,
 )
 from hearsay.histories.quantities import format_count
 
@@ -70,11 +70,11 @@ class RaftMonitor:
 
     def __init__(self, ledger: Ledger | None = None) -> None:
         ledger = ledger or Ledger(Violations(), {})
-        self._findings = ledger.findings
-        self._cluster = Cluster(ledger)
-        self._nodes: dict[str, _Node] = {}
-        self._events = 0
-        self._waiting: list[_Node] = []
+        self._violations = ledger.violations
+        self._cluster = ClusterMonitor(ledger)
+        self._nodes: dict[str, _NodeMonitor] = {}
+        self._event_count = 0
+        self._waiting: list[_NodeMonitor] = []
 
     def feed(self, node: str, event: NodeEvent) -> None:
         """Take the next event of ``node``.
@@ -82,39 +82,39 @@ class RaftMonitor:
         Raises:
             MalformedTrace: A term or digest is not an unsigned 64-bit number.
         """
-        watched = self._nodes.get(node)
-        if watched is None:
-            watched = self._nodes[node] = _Node(node, self._cluster, self._findings)
-        self._events += 1
-        if not watched.feed(event) and watched not in self._waiting:
-            self._waiting.append(watched)
+        monitor = self._nodes.get(node)
+        if monitor is None:
+            monitor = self._nodes[node] = _NodeMonitor(node, self._cluster, self._violations)
+        self._event_count += 1
+        if not monitor.feed(event) and monitor not in self._waiting:
+            self._waiting.append(monitor)
         while [waiting for waiting in self._waiting if waiting.resume()]:
-            self._waiting = [w for w in self._waiting if w.awaited is not None]
+            self._waiting = [w for w in self._waiting if w.blocking_event is not None]
 
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return one anomaly for each invariant that was found violated so far."""
-        return self._findings.anomalies()
+        return self._violations.anomalies()
 
     def finish(self) -> Verdict:
         """Return the verdict, assuming that no more events will arrive."""
-        findings = self._findings.copy()
-        evidence = self._evidence()
-        if evidence.silent <= {waiting.name for waiting in self._waiting}:
+        violations = self._violations.copy()
+        gaps = self._trace_gaps()
+        if gaps.untraced <= {waiting.name for waiting in self._waiting}:
             for waiting in self._waiting:
-                waiting.report_unknown_snapshot(findings)
-        self._cluster.finish(evidence, findings)
+                waiting.report_unknown_snapshot(violations)
+        self._cluster.finish(gaps, violations)
         needs = self._unexercised()
-        findings.needs |= needs
-        findings.checked |= set(Invariant) - needs.keys()
-        if findings:
-            return Invalid(findings.anomalies(), scope=findings.scope())
-        silent = sorted(evidence.silent)
-        if not self._events:
+        violations.required_evidence |= needs
+        violations.checked |= set(Invariant) - needs.keys()
+        if violations:
+            return Invalid(violations.anomalies(), scope=violations.scope())
+        untraced = sorted(gaps.untraced)
+        if not self._event_count:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "the traces have no events")
-        if silent:
+        if untraced:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
-                f"no complete trace of {', '.join(silent)}: the trace is missing, or begins after"
+                f"no complete trace of {', '.join(untraced)}: the trace is missing, or begins after"
                 " the node's first start",
             )
         cluster = self._cluster
@@ -122,9 +122,9 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "no leader was ever elected")
         if not cluster.committed.index:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
-        return findings.valid(
-            Observations(used=self._events, what="node events"),
-            f"{format_count(self._events, 'node event')}; {format_count(len(self._nodes), 'node')},"
+        return violations.valid_verdict(
+            Observations(used=self._event_count, what="node events"),
+            f"{format_count(self._event_count, 'node event')}; {format_count(len(self._nodes), 'node')},"
             f" {format_count(cluster.committed.index, 'entry')} committed,"
             f" terms with a leader: {len(cluster.leaders):,}",
         )
@@ -133,7 +133,7 @@ class RaftMonitor:
         """Return the invariants that nothing could have broken, each with what it would need."""
         needs = self._cluster.unexercised()
         for invariant in _BETWEEN_APPLIES:
-            if invariant not in self._findings.checked:
+            if invariant not in self._violations.checked:
                 needs[invariant] = "an entry that is applied twice"
         if len(self._nodes) < 2:
             needs |= dict.fromkeys(_BETWEEN_NODES, "a second node")
@@ -141,34 +141,34 @@ class RaftMonitor:
             needs[Invariant.RECOVERY] = "a restart"
         return needs
 
-    def _evidence(self) -> TraceEvidence:
-        everybody = set(self._nodes).union(*(node.members for node in self._nodes.values()))
+    def _trace_gaps(self) -> TraceGaps:
+        all_nodes = set(self._nodes).union(*(node.members for node in self._nodes.values()))
         complete = {name for name, node in self._nodes.items() if node.complete}
-        return TraceEvidence(frozenset(everybody - complete))
+        return TraceGaps(frozenset(all_nodes - complete))
 
 
-class _Node:
+class _NodeMonitor:
     """The monitor of one node: it numbers the node's events and passes them to the checks."""
 
-    def __init__(self, name: str, cluster: Cluster, findings: Violations) -> None:
+    def __init__(self, name: str, cluster: ClusterMonitor, violations: Violations) -> None:
         self.line = 0
         self.members: set[str] = set()
         self.name = name
         self._cluster = cluster
-        self._findings = findings
-        self._ballot = Ballot(name, findings)
-        self._replica = Replica(name, cluster, findings)
+        self._violations = violations
+        self._votes = VoteMonitor(name, violations)
+        self._replica = ReplicaMonitor(name, cluster, violations)
         self.boots = 0
-        self._runs = False
-        self._stands = False
+        self._is_running = False
+        self._is_candidate = False
         self._recovering = False
         self._incarnation = 0
         self._durable_incarnation = 0
-        self._from_the_start = True
+        self._has_first_boot = True
         self._queue: deque[NodeEvent] = deque()
 
     @property
-    def awaited(self) -> NodeEvent | None:
+    def blocking_event(self) -> NodeEvent | None:
         """Return the ``SnapshotInstalled`` event that holds up this node's later events, if any.
 
         The monitor cannot judge that event until another node's trace shows which log the snapshot
@@ -179,7 +179,7 @@ class _Node:
     @property
     def complete(self) -> bool:
         """Return whether the node's trace was followed without a gap from its very first start."""
-        return self._from_the_start and self._replica.tracked and not self._queue
+        return self._has_first_boot and self._replica.tracked and not self._queue
 
     def feed(self, event: NodeEvent) -> bool:
         """Judge ``event`` and return true, or queue it and return false.
@@ -187,7 +187,7 @@ class _Node:
         A snapshot that this node installs can only be checked once some node's trace has shown the
         log that it covers. Until then, the installation and all later events wait in the queue.
         """
-        if not self._queue and self._take(event):
+        if not self._queue and self._try_check(event):
             return True
         self._queue.append(event)
         return False
@@ -195,144 +195,144 @@ class _Node:
     def resume(self) -> bool:
         """Try again to judge the events that ``feed`` queued.  Return whether any was judged."""
         before = len(self._queue)
-        while self._queue and self._take(self._queue[0]):
+        while self._queue and self._try_check(self._queue[0]):
             self._queue.popleft()
         return len(self._queue) < before
 
-    def report_unknown_snapshot(self, findings: Violations) -> None:
-        event = self.awaited
+    def report_unknown_snapshot(self, violations: Violations) -> None:
+        event = self.blocking_event
         assert isinstance(event, SnapshotInstalled)
-        findings.report(
+        violations.report(
             Invariant.SNAPSHOT,
             f"{self.name} installed a snapshot at index {event.index} of term {event.term}, but"
             " no node ever had the log that it covers",
-            Sighting(self.name, self.line + 1, event),
+            TraceRef(self.name, self.line + 1, event),
         )
 
-    def _take(self, event: NodeEvent) -> bool:
+    def _try_check(self, event: NodeEvent) -> bool:
         log = None
         if isinstance(event, SnapshotInstalled) and self.boots:
-            log = self._cluster.find(event.index, event.term, event.log_digest)
+            log = self._cluster.find_log(event.index, event.term, event.log_digest)
             if log is None:
                 return False
         self.line += 1
-        here = Sighting(self.name, self.line, event)
-        if self._runs or isinstance(event, Booted) or self._goes_on(here):
+        ref = TraceRef(self.name, self.line, event)
+        if self._is_running or isinstance(event, Booted) or self._on_event_while_down(ref):
             try:
-                self._judge(event, log, here)
+                self._dispatch(event, log, ref)
             except OutOfRange as problem:
                 raise MalformedTrace(f"{self.name} line {self.line}: {problem}") from problem
         return True
 
-    def _goes_on(self, here: Sighting) -> bool:
+    def _on_event_while_down(self, ref: TraceRef) -> bool:
         """Handle an event before the node's first boot or after a stop; return whether to judge it.
 
         An event before the first boot cannot be judged: the start of the trace is missing.  An
         event after a stop is a violation in itself, but is still judged like any other.
         """
         if not self.boots:
-            self._from_the_start = False
+            self._has_first_boot = False
             return False
-        self._runs = True
-        self._findings.report(
-            Invariant.RECOVERY, f"{self.name} went on after it had stopped, without a restart", here
+        self._is_running = True
+        self._violations.report(
+            Invariant.RECOVERY, f"{self.name} went on after it had stopped, without a restart", ref
         )
         return True
 
-    def _judge(self, event: NodeEvent, log: Prefix | None, here: Sighting) -> None:
+    def _dispatch(self, event: NodeEvent, log: Prefix | None, ref: TraceRef) -> None:
         """Pass ``event`` to the checks that concern it.
 
         For ``SnapshotInstalled``, ``log`` is the log prefix that the snapshot covers.
         """
-        ballot, replica = self._ballot, self._replica
+        votes, replica = self._votes, self._replica
         match event:
             case Appended():
-                replica.record_append(event, here)
+                replica.record_append(event, ref)
             case Applied():
-                replica.record_apply(event, here)
+                replica.record_apply(event, ref)
             case Persisted():
                 # If a node dies before its first write, its next start reuses the incarnation.
                 self._durable_incarnation = max(self._durable_incarnation, self._incarnation)
-                ballot.record_persist(event, here)
-                replica.record_persist(event, here)
-            case PositionTold():
-                ballot.record_sent_term(event.term, here)
-                replica.record_sent_position(event, here)
+                votes.record_persist(event, ref)
+                replica.record_persist(event, ref)
+            case PositionSent():
+                votes.record_sent_term(event.term, ref)
+                replica.record_sent_position(event, ref)
             case Committed():
-                replica.record_commit(event, here)
+                replica.record_commit(event, ref)
             case Answered():
-                replica.record_answer(event, ballot.term, here)
+                replica.record_answer(event, votes.term, ref)
             case Truncated():
-                replica.record_truncation(event, here)
+                replica.record_truncation(event, ref)
             case TermAdopted():
-                self._cluster.record_term(event.term, here)
-                ballot.record_term(event, here)
+                self._cluster.record_term(event.term, ref)
+                votes.record_term(event, ref)
                 replica.record_term(event.term)
             case Voted():
                 self._cluster.record_election_start(event.term)
-                ballot.record_vote(event, here)
-            case VoteTold():
-                ballot.record_sent_vote(event, here)
+                votes.record_vote(event, ref)
+            case VoteSent():
+                votes.record_sent_vote(event, ref)
                 self._cluster.record_vote(event.term, self.name, event.candidate)
             case RoleChanged():
-                self._role_changed(event, here)
+                self._on_role_change(event, ref)
             case MembershipChanged():
                 self.members.update(event.voters)
-                replica.changed_membership(event, here)
+                replica.record_membership_change(event, ref)
             case Booted():
-                self._booted(event, here)
+                self._on_boot(event, ref)
             case Stopped():
-                replica.follows()
-                self._runs = False
+                replica.become_follower()
+                self._is_running = False
             case SourceChosen() | PullFailed():
                 pass  # No invariant depends on where a node pulls from (PROTOCOL D3).
             case SnapshotTaken():
-                replica.snapshot_taken(event, here)
+                replica.record_snapshot_taken(event, ref)
             case SnapshotInstalled():
                 assert log is not None
-                replica.snapshot_installed(event, log, here)
+                replica.record_snapshot_installed(event, log, ref)
             case _:
                 assert_never(event)
 
-    def _role_changed(self, event: RoleChanged, here: Sighting) -> None:
-        self._ballot.record_term(event, here)
-        stood = self._stands
-        self._stands = event.role == "candidate"
+    def _on_role_change(self, event: RoleChanged, ref: TraceRef) -> None:
+        self._votes.record_term(event, ref)
+        was_candidate = self._is_candidate
+        self._is_candidate = event.role == "candidate"
         if event.role != "leader":
-            self._replica.follows()
+            self._replica.become_follower()
             return
-        if not stood:
-            self._findings.report(
+        if not was_candidate:
+            self._violations.report(
                 Invariant.ELECTED,
                 f"{self.name} became leader of term {event.term} without being a candidate",
-                here,
+                ref,
             )
-        self._replica.leads(event.term, here)
-        self._ballot.leads(event.term, here)
+        self._replica.become_leader(event.term, ref)
+        self._votes.record_election(event.term, ref)
         log = self._replica.last if self._replica.tracked else None
-        self._cluster.record_election(event.term, log, self._replica.voters, here)
+        self._cluster.record_election(event.term, log, self._replica.voters, ref)
 
-    def _booted(self, event: Booted, here: Sighting) -> None:
+    def _on_boot(self, event: Booted, ref: TraceRef) -> None:
         first = not self.boots
         self.boots += 1
         if event.incarnation <= self._durable_incarnation:
-            self._findings.report(
+            self._violations.report(
                 Invariant.RECOVERY,
                 f"{self.name} restarted with data missing from its disk: it came back as"
                 f" incarnation {event.incarnation}, although it had already persisted incarnation"
                 f" {self._durable_incarnation}",
-                here,
+                ref,
             )
         if event.recovering and not (first or self._recovering or is_wiped(event)):
-            self._findings.report(
+            self._violations.report(
                 Invariant.RECOVERY,
                 f"{self.name} restarted as if it had lost its disk, although it still had data",
-                here,
+                ref,
             )
-        self._runs, self._stands, self._recovering = True, False, event.recovering
+        self._is_running, self._is_candidate, self._recovering = True, False, event.recovering
         self._incarnation = event.incarnation
         self.members.update(event.members)
         if first and (event.term or event.vote is not None or event.recovering):
-            self._from_the_start = False
-        self._ballot.record_boot(event, here, first=first)
-        self._replica.record_boot(event, here, first=first)
+            self._has_first_boot = False
+        self._votes.record_boot(event, ref, first=first)
+        self._replica.record_boot(event, ref, first=first)

@@ -10,21 +10,21 @@ from hearsay.base.names import SECOND
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polled_logs import holes_in, record_logs
 from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, record_states
-from hearsay.checker.raft.streaks import lives_of
+from hearsay.checker.raft.streaks import incarnations_of
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
-from hearsay.histories.cluster.fault_effects import may_forget
+from hearsay.histories.cluster.fault_effects import may_lose_data
 from hearsay.histories.cluster.poll import (
     LEADER,
     LogEntry,
     NodePoll,
     Status,
-    between,
+    slice_log,
 )
 from hearsay.histories.op import FOREVER
 
-RESTING_MAX_NS: Final = 10 * SECOND
-"""Nodes are polled for at most this long after a run, while there are ``Doubts``."""
+FINAL_POLLING_MAX_NS: Final = 10 * SECOND
+"""Nodes are polled for at most this long after a run, while there are ``SuspectedViolations``."""
 
 
 def record_polls(
@@ -36,19 +36,23 @@ def record_polls(
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for its faults.
     """
-    lives_by_node = lives_of(polls, _fault_times(events))
-    holes = holes_in(lives_by_node)
-    everything = [life for lives in lives_by_node.values() for life in lives]
-    record_leaders(everything, ledger)
-    record_states([lives[-1] for lives in lives_by_node.values()], ledger)
-    for node, lives in lives_by_node.items():
-        check_terms(lives, _times_of_forgetting(node, events), ledger.findings)
-        record_logs(lives, holes, ledger)
+    by_node = incarnations_of(polls, _fault_times(events))
+    holes = holes_in(by_node)
+    all_incarnations = [
+        incarnation for incarnations in by_node.values() for incarnation in incarnations
+    ]
+    record_leaders(all_incarnations, ledger)
+    record_states([incarnations[-1] for incarnations in by_node.values()], ledger)
+    for node, incarnations in by_node.items():
+        check_terms(incarnations, _data_loss_times(node, events), ledger.violations)
+        record_logs(incarnations, holes, ledger)
     ledger.finish()
-    return Observations(used=sum(len(life.polls) for life in everything), what="polls")
+    return Observations(
+        used=sum(len(incarnation.polls) for incarnation in all_incarnations), what="polls"
+    )
 
 
-class Doubts:
+class SuspectedViolations:
     """Is true while the latest answers look like a violation, which may be a stall or last."""
 
     def __init__(self) -> None:
@@ -60,7 +64,7 @@ class Doubts:
         self._logs: dict[str, tuple[Sequence[LogEntry], int]] = {}
         """Each node's latest log, and its commit index before that was read."""
 
-    def note(self, node: str, status: Status) -> None:
+    def record_status(self, node: str, status: Status) -> None:
         self._latest[node] = status
         if status.term is not None and status.role == LEADER:
             self._leaders.setdefault(status.term, set()).add(node)
@@ -72,26 +76,28 @@ class Doubts:
             for other, digest in digests.items():
                 self._differ[frozenset((node, other))] = digest != status.digest
 
-    def note_log(self, node: str, log: Sequence[LogEntry]) -> None:
+    def record_log(self, node: str, log: Sequence[LogEntry]) -> None:
         self._logs[node] = log, self._latest.get(node, Status()).commit_index or 0
 
     def __bool__(self) -> bool:
-        return self._about_statuses() or self._about_logs()
+        return self._statuses_conflict() or self._logs_conflict()
 
-    def _about_logs(self) -> bool:
+    def _logs_conflict(self) -> bool:
         """Return whether a log lacks a commit that it should have, or contradicts one."""
-        for (node, (log, own)), (_, (other, commit_index)) in product(self._logs.items(), repeat=2):
-            leads = self._latest.get(node, Status()).role == LEADER
-            if log and log[-1].index < (commit_index if leads else own):
+        for (node, (log, own_commit)), (_, (other, commit_index)) in product(
+            self._logs.items(), repeat=2
+        ):
+            is_leader = self._latest.get(node, Status()).role == LEADER
+            if log and log[-1].index < (commit_index if is_leader else own_commit):
                 return True
-            shared = between(log, 0, min(own, commit_index) + 1)[-1:]
+            shared = slice_log(log, 0, min(own_commit, commit_index) + 1)[-1:]
             if any(
-                e != mine for mine in shared for e in between(other, mine.index, mine.index + 1)
+                e != mine for mine in shared for e in slice_log(other, mine.index, mine.index + 1)
             ):
                 return True
         return False
 
-    def _about_statuses(self) -> bool:
+    def _statuses_conflict(self) -> bool:
         return any(self._differ.values()) or any(
             {node} < self._leaders.get(status.term, set())
             or (status.term is not None and status.term < self._terms.get(node, 0))
@@ -105,7 +111,7 @@ def _fault_times(events: Sequence[Event]) -> list[range]:
     return [range(e.time, ends.get(e.fault, FOREVER)) for e in events if isinstance(e, FaultBegan)]
 
 
-def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:
+def _data_loss_times(node: str, events: Sequence[Event]) -> list[int]:
     """Return when faults began and ended that may have taken durable data from ``node``.
 
     A user's own kind of fault may do anything.
@@ -114,7 +120,7 @@ def _times_of_forgetting(node: str, events: Sequence[Event]) -> list[int]:
         event.fault
         for event in events
         if isinstance(event, FaultBegan)
-        and may_forget(event.kind)
+        and may_lose_data(event.kind)
         and (node in event.nodes or not event.nodes)
     }
     return [e.time for e in events if isinstance(e, FaultBegan | FaultEnded) and e.fault in faults]

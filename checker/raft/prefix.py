@@ -6,9 +6,9 @@ whichever nodes they belong to and whenever they existed.
 
 from __future__ import annotations
 
-from hearsay.checker.raft.findings import Sighting
-from hearsay.checker.raft.log_digest import EMPTY, link
-from hearsay.checker.two_logs import LabelledLog, TwoLogs, two_logs
+from hearsay.checker.raft.findings import TraceRef
+from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
+from hearsay.checker.two_logs import LabelledLog, LogDiff, diff_logs
 
 
 class Prefix:
@@ -40,7 +40,7 @@ class Prefix:
     )
 
     def __init__(
-        self, parent: Prefix | None, term: int, digest: int, seen: Sighting | None
+        self, parent: Prefix | None, term: int, digest: int, seen: TraceRef | None
     ) -> None:
         self.term = term
         self.digest = digest
@@ -48,16 +48,16 @@ class Prefix:
         self.child: Prefix | None = None
         self.other_children: list[Prefix] | None = None
         self.commit_term: int | None = None
-        self.commit_seen: Sighting | None = None
+        self.commit_seen: TraceRef | None = None
         self.truncated_term: int | None = None
-        self.truncated_seen: Sighting | None = None
+        self.truncated_seen: TraceRef | None = None
         self.parent: Prefix
         self.jump: Prefix
         if parent is None:
-            self.index, self.chain, self.parent, self.jump = 0, EMPTY, self, self
+            self.index, self.chain, self.parent, self.jump = 0, EMPTY_DIGEST, self, self
             return
         self.index = parent.index + 1
-        self.chain = link(parent.chain, term, digest)
+        self.chain = chain_digest(parent.chain, term, digest)
         self.parent = parent
         # Skew-binary jump pointers (Myers 1983): one per entry finds any ancestor in O(log n).
         near, far = parent.jump, parent.jump.jump
@@ -69,7 +69,7 @@ def empty_log() -> Prefix:
     return Prefix(None, 0, 0, None)
 
 
-def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
+def extend(prefix: Prefix, term: int, digest: int, seen: TraceRef) -> tuple[Prefix, bool]:
     """Return ``prefix`` with one more entry, and True if no node has had the resulting log before.
 
     Raises:
@@ -91,24 +91,24 @@ def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Pref
     return child, True
 
 
-def cut(prefix: Prefix, index: int) -> Prefix:
+def prefix_at(prefix: Prefix, index: int) -> Prefix:
     """Return the first ``index`` entries of a log (0 <= index <= prefix.index).  O(log n)."""
     while prefix.index > index:
         prefix = prefix.jump if prefix.jump.index >= index else prefix.parent
     return prefix
 
 
-def holds(longer: Prefix, shorter: Prefix) -> bool:
+def has_prefix(longer: Prefix, shorter: Prefix) -> bool:
     """Return whether ``shorter`` is a prefix of ``longer`` or equal to it.  O(log n)."""
     return shorter is longer or (
-        shorter.index < longer.index and cut(longer, shorter.index) is shorter
+        shorter.index < longer.index and prefix_at(longer, shorter.index) is shorter
     )
 
 
-def common(one: Prefix, other: Prefix) -> Prefix:
+def common_prefix(one: Prefix, other: Prefix) -> Prefix:
     """Return the longest common prefix.  O(log n)."""
-    one = cut(one, min(one.index, other.index))
-    other = cut(other, one.index)
+    one = prefix_at(one, min(one.index, other.index))
+    other = prefix_at(other, one.index)
     while one is not other:
         if one.jump is other.jump:
             one, other = one.parent, other.parent
@@ -117,11 +117,13 @@ def common(one: Prefix, other: Prefix) -> Prefix:
     return one
 
 
-def side_by_side(left: tuple[str, Prefix], right: tuple[str, Prefix], *also: int) -> TwoLogs:
-    """Return excerpts of two labelled logs around their first difference, and at ``also``."""
+def side_by_side(
+    left: tuple[str, Prefix], right: tuple[str, Prefix], *extra_indexes: int
+) -> LogDiff:
+    """Return excerpts of two labelled logs around their first difference, and at ``extra_indexes``."""
 
     def by_index(label: str, log: Prefix) -> LabelledLog:
-        return label, lambda index: cut(log, index) if 0 < index <= log.index else None
+        return label, lambda index: prefix_at(log, index) if 0 < index <= log.index else None
 
-    differs_at = common(left[1], right[1]).index + 1
-    return two_logs(by_index(*left), by_index(*right), differs_at, *also)
+    differs_at = common_prefix(left[1], right[1]).index + 1
+    return diff_logs(by_index(*left), by_index(*right), differs_at, *extra_indexes)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections import deque
 
-from hearsay.checker.raft.cluster import Cluster
-from hearsay.checker.raft.findings import Invariant, Sighting, Violations, Witness, is_wiped
+from hearsay.checker.raft.cluster import ClusterMonitor
+from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, Witness, is_wiped
 from hearsay.checker.raft.ledger import KnownEntry
-from hearsay.checker.raft.membership import Electorate
-from hearsay.checker.raft.prefix import Prefix, common, cut, holds, side_by_side
+from hearsay.checker.raft.membership import NodeMembership
+from hearsay.checker.raft.prefix import Prefix, common_prefix, has_prefix, prefix_at, side_by_side
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -17,17 +17,17 @@ from hearsay.histories.cluster.trace import (
     Committed,
     MembershipChanged,
     Persisted,
-    PositionTold,
+    PositionSent,
     SnapshotInstalled,
     SnapshotTaken,
     Truncated,
 )
 
 
-class Replica:
+class ReplicaMonitor:
     """The log of one node, checked event by event.
 
-    Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
+    Only the order of the node's own events is used; ``ClusterMonitor`` does the checks between nodes.
     ``tracked`` is true while the checker knows the node's log; after some violations it does not.
 
     ``_written`` holds the node's last durable log, followed by every log that it has had in memory
@@ -35,27 +35,27 @@ class Replica:
     without being recorded in the trace.
     """
 
-    def __init__(self, node: str, cluster: Cluster, findings: Violations) -> None:
+    def __init__(self, node: str, cluster: ClusterMonitor, violations: Violations) -> None:
         self.tracked = True
         self._node = node
         self._cluster = cluster
-        self._findings = findings
+        self._violations = violations
         self._log = [cluster.root]
         self._written = deque([cluster.root])
         self._durable_term = 0
-        self._durable_seen: Sighting | None = None
+        self._durable_ref: TraceRef | None = None
         self._commit = 0
-        self._commit_seen: Sighting | None = None
+        self._commit_ref: TraceRef | None = None
         self._commit_max = 0
         self._applied = 0
-        self._leads: int | None = None
-        self._led = 0
+        self._leader_term: int | None = None
+        self._last_leader_term = 0
         self._snapshots = {0}
         """The snapshot indices with which the node may restart.
 
         These are the snapshots that it took or installed, and 0 for a restart without a snapshot.
         """
-        self._electorate = Electorate(node, cluster.memberships, findings)
+        self._membership = NodeMembership(node, cluster.memberships, violations)
 
     @property
     def last(self) -> Prefix:
@@ -64,41 +64,41 @@ class Replica:
     @property
     def voters(self) -> tuple[str, ...]:
         """Return the voting members, as this node currently sees them."""
-        return self._electorate.voters
+        return self._membership.voters
 
     # --- life ----------------------------------------------------------------------
 
-    def record_boot(self, event: Booted, here: Sighting, *, first: bool) -> None:
-        self._leads = None
+    def record_boot(self, event: Booted, ref: TraceRef, *, first: bool) -> None:
+        self._leader_term = None
         self._applied = event.snapshot_index
         if is_wiped(event):
             self._written = deque([self._cluster.root])
             self._commit = 0
         if first:
-            self._cluster.memberships.start_with(self._node, event.members)
+            self._cluster.memberships.record_initial(self._node, event.members)
             self.tracked = not event.last_index  # Otherwise its log is older than its trace.
-        self._electorate.record_boot(event.members, [], here)
+        self._membership.record_boot(event.members, [], ref)
         if not self.tracked:
             return
         recovered = self._find_written(event)
         if recovered is None:
-            recovered = self._find_part(event)
-            problem = self._bad_log(event)
-            self._report(Invariant.RECOVERY, problem, self._durable_seen, here, after=recovered)
+            recovered = self._find_written_prefix(event)
+            problem = self._describe_bad_recovery(event)
+            self._report(Invariant.RECOVERY, problem, self._durable_ref, ref, after=recovered)
         if recovered is None:
             self.tracked = False
             return
         self._rebuild(recovered)
-        self._electorate.record_boot(event.members, self._log, here)
-        self._electorate.counts(self.last, here)
-        self._make_durable(event.term, here)
-        self._commit_seen = here
+        self._membership.record_boot(event.members, self._log, ref)
+        self._membership.record_voters_used(self.last, ref)
+        self._make_durable(event.term, ref)
+        self._commit_ref = ref
         if event.commit_index > self._commit_max:
             self._report(
                 Invariant.RECOVERY,
                 f"{self._node} restarted with commit point {event.commit_index}, beyond"
                 f" {self._commit_max}, the furthest it had reached",
-                here,
+                ref,
             )
         self._commit = min(event.commit_index, self.last.index)
         if event.snapshot_index not in self._snapshots:
@@ -106,28 +106,28 @@ class Replica:
                 Invariant.RECOVERY,
                 f"{self._node} restarted from a snapshot at index {event.snapshot_index}, which it"
                 " had neither taken nor installed",
-                here,
+                ref,
             )
         if 0 < event.snapshot_index <= self.last.index:
-            self._cluster.snapshot(self._log[event.snapshot_index], event.image_digest, here)
+            self._cluster.record_snapshot(self._log[event.snapshot_index], event.image_digest, ref)
         if self._commit > 0:
-            self._cluster.learnt(self._log[self._commit], here)
+            self._cluster.record_follower_commit(self._log[self._commit], ref)
 
-    def leads(self, term: int, here: Sighting) -> None:
-        self._leads = self._led = term
+    def become_leader(self, term: int, ref: TraceRef) -> None:
+        self._leader_term = self._last_leader_term = term
         if self.tracked:
-            self._electorate.counts(self.last, here)
+            self._membership.record_voters_used(self.last, ref)
 
-    def follows(self) -> None:
-        self._leads = None
+    def become_follower(self) -> None:
+        self._leader_term = None
 
     def record_term(self, term: int) -> None:
-        if term != self._leads:
-            self._leads = None
+        if term != self._leader_term:
+            self._leader_term = None
 
     # --- log -----------------------------------------------------------------------
 
-    def record_append(self, event: Appended, here: Sighting) -> None:
+    def record_append(self, event: Appended, ref: TraceRef) -> None:
         if not self.tracked:
             return
         if not 1 <= event.index <= self.last.index + 1:
@@ -136,7 +136,7 @@ class Replica:
                 f"{self._node} appended entry {event.index} of term {event.term} to a log that"
                 f" ends at index {self.last.index}",
                 self.last.seen,
-                here,
+                ref,
             )
             self.tracked = False
             return
@@ -146,34 +146,34 @@ class Replica:
                 f"{self._node} appended entry {event.index} of term {event.term} although its log"
                 f" had {self.last.index} entries",
                 self.last.seen,
-                here,
+                ref,
             )
-            self._drop(event.index, "overwrote", here)
+            self._drop(event.index, "overwrote", ref)
         prefix = self._cluster.record_append(
-            self.last, event.term, event.digest, here, leads=self._leads == event.term
+            self.last, event.term, event.digest, ref, is_leader=self._leader_term == event.term
         )
         self._log.append(prefix)
         self._written.append(prefix)
 
-    def changed_membership(self, event: MembershipChanged, here: Sighting) -> None:
-        if self.tracked and self._leads is not None:
-            committed = cut(self.last, min(self._commit, self.last.index))
-            self._electorate.began(event, self._leads, committed, here)
-        self._electorate.record_change(event, self._log if self.tracked else [], here)
+    def record_membership_change(self, event: MembershipChanged, ref: TraceRef) -> None:
+        if self.tracked and self._leader_term is not None:
+            committed = prefix_at(self.last, min(self._commit, self.last.index))
+            self._membership.check_change_allowed(event, self._leader_term, committed, ref)
+        self._membership.record_change(event, self._log if self.tracked else [], ref)
 
-    def record_truncation(self, event: Truncated, here: Sighting) -> None:
+    def record_truncation(self, event: Truncated, ref: TraceRef) -> None:
         if self.tracked and event.from_index <= self.last.index:
-            self._drop(max(event.from_index, 1), "truncated", here)
+            self._drop(max(event.from_index, 1), "truncated", ref)
 
-    def _drop(self, index: int, verb: str, here: Sighting) -> None:
+    def _drop(self, index: int, verb: str, ref: TraceRef) -> None:
         dropped = self._log[index]
-        if self._leads is not None:
+        if self._leader_term is not None:
             self._report(
                 Invariant.LEADER_APPEND_ONLY,
                 f"{self._node} {verb} its entry {index} of term {dropped.term} while it was"
-                f" leader of term {self._leads}",
-                self._cluster.leaders.get(self._leads),
-                here,
+                f" leader of term {self._leader_term}",
+                self._cluster.leaders.get(self._leader_term),
+                ref,
                 after=dropped.parent,
             )
         if index <= self._commit:
@@ -181,17 +181,17 @@ class Replica:
                 Invariant.COMMITTED_KEPT,
                 f"{self._node} {verb} its entry {index} of term {dropped.term}, which it knew"
                 " to be committed",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
                 after=dropped.parent,
             )
-        self._cluster.record_truncation(dropped, self.last.term, here)
+        self._cluster.record_truncation(dropped, self.last.term, ref)
         del self._log[index:]
         self._written.append(self.last)
 
     # --- snapshots -----------------------------------------------------------------
 
-    def snapshot_taken(self, event: SnapshotTaken, here: Sighting) -> None:
+    def record_snapshot_taken(self, event: SnapshotTaken, ref: TraceRef) -> None:
         if not self.tracked:
             return
         prefix = self._entry(event.index, event.term)
@@ -200,7 +200,7 @@ class Replica:
                 Invariant.SNAPSHOT,
                 f"{self._node} labelled a snapshot with entry {event.index} of term {event.term},"
                 f" but it is the state after entry {self._applied}",
-                here,
+                ref,
             )
         elif prefix is None or prefix.chain != event.log_digest:
             self._report(
@@ -208,60 +208,62 @@ class Replica:
                 f"{self._node} took a snapshot at index {event.index} of term {event.term} that"
                 " does not match its log",
                 self.last.seen,
-                here,
+                ref,
             )
         else:
             self._snapshots.add(event.index)
-            self._cluster.snapshot(prefix, event.image_digest, here)
+            self._cluster.record_snapshot(prefix, event.image_digest, ref)
 
-    def snapshot_installed(self, event: SnapshotInstalled, log: Prefix, here: Sighting) -> None:
+    def record_snapshot_installed(
+        self, event: SnapshotInstalled, log: Prefix, ref: TraceRef
+    ) -> None:
         """Check a snapshot from another node; ``log`` is the log prefix that it covers."""
         self._applied = event.index
         self._snapshots.add(event.index)
         if not self.tracked:
             return
-        if self._leads is not None:
+        if self._leader_term is not None:
             self._report(
                 Invariant.LEADER_APPEND_ONLY,
                 f"{self._node} installed a snapshot at index {event.index} while it was leader"
-                f" of term {self._leads}",
-                self._cluster.leaders.get(self._leads),
-                here,
+                f" of term {self._leader_term}",
+                self._cluster.leaders.get(self._leader_term),
+                ref,
             )
         if event.index < self._commit:
             self._report(
                 Invariant.COMMIT_POINTS,
                 f"{self._node} moved its commit point back from index {self._commit} to index"
                 f" {event.index} of term {event.term} by a snapshot",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
             )
-        if not holds(self.last, log):
-            self._check_replaced(log, here)
+        if not has_prefix(self.last, log):
+            self._check_replaced(log, ref)
             self._replace_log(log)
             self._written.append(self.last)
-            self._electorate.record_snapshot(event.index, here)
-        self._commit, self._commit_seen = event.index, here
+            self._membership.record_snapshot(event.index, ref)
+        self._commit, self._commit_ref = event.index, ref
         self._commit_max = max(self._commit_max, event.index)
-        self._cluster.snapshot(log, event.image_digest, here)
-        self._cluster.learnt(log, here)
+        self._cluster.record_snapshot(log, event.image_digest, ref)
+        self._cluster.record_follower_commit(log, ref)
 
-    def _check_replaced(self, log: Prefix, here: Sighting) -> None:
-        shared = common(self.last, log)
+    def _check_replaced(self, log: Prefix, ref: TraceRef) -> None:
+        shared = common_prefix(self.last, log)
         if shared.index < min(self._commit, self.last.index, log.index):
             dropped = self._log[shared.index + 1]
             self._report(
                 Invariant.COMMITTED_KEPT,
                 f"{self._node} installed a snapshot that replaces its entry {dropped.index}"
                 f" of term {dropped.term}, which it knew to be committed",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
                 after=log,
             )
 
     # --- disk ----------------------------------------------------------------------
 
-    def record_persist(self, event: Persisted, here: Sighting) -> None:
+    def record_persist(self, event: Persisted, ref: TraceRef) -> None:
         if not self.tracked:
             return
         position = (event.last_index, event.last_term)
@@ -276,40 +278,40 @@ class Replica:
                 Invariant.DURABLE_FIRST,
                 f"{self._node} persisted a log that ends at index {event.last_index} of term"
                 f" {event.last_term}, but had no such log in memory since its previous write",
-                self._durable_seen,
-                here,
+                self._durable_ref,
+                ref,
             )
             self.tracked = False
             return
         for _ in range(skipped):
             self._written.popleft()
-        self._make_durable(event.term, here)
+        self._make_durable(event.term, ref)
 
-    def record_sent_position(self, event: PositionTold, here: Sighting) -> None:
+    def record_sent_position(self, event: PositionSent, ref: TraceRef) -> None:
         if not self.tracked or self._is_durable(event):
             return
         self._report(
             Invariant.DURABLE_FIRST,
             f"{self._node} told others in term {event.term} that it held entry"
             f" {event.last_index} of term {event.last_term} before that was durable",
-            self._durable_seen,
-            here,
+            self._durable_ref,
+            ref,
         )
 
-    def _is_durable(self, event: PositionTold) -> bool:
+    def _is_durable(self, event: PositionSent) -> bool:
         durable = self._written[0]
         if (
             event.term <= self._durable_term
             and 0 <= event.last_index <= durable.index
-            and cut(durable, event.last_index).term == event.last_term
+            and prefix_at(durable, event.last_index).term == event.last_term
         ):
             return True
         # The log may have changed since the message was made: any once-durable position will do.
         return self._cluster.was_durable(self._node, event.term, event.last_index, event.last_term)
 
-    def _make_durable(self, term: int, here: Sighting) -> None:
-        self._durable_term, self._durable_seen = term, here
-        self._cluster.durable(self._node, term, self._written[0], here)
+    def _make_durable(self, term: int, ref: TraceRef) -> None:
+        self._durable_term, self._durable_ref = term, ref
+        self._cluster.record_durable(self._node, term, self._written[0], ref)
 
     # --- recovery ------------------------------------------------------------------
 
@@ -323,22 +325,22 @@ class Replica:
                 return prefix
         return None
 
-    def _find_part(self, event: Booted) -> Prefix | None:
+    def _find_written_prefix(self, event: Booted) -> Prefix | None:
         """Return the log that a restarted node reports, if it is a proper prefix of a written log.
 
         For example, the node wrote entries 1 to 9 and came back with 1 to 7. Otherwise return None.
         """
         for prefix in self._written:
             if 0 <= event.last_index < prefix.index:
-                part = cut(prefix, event.last_index)
+                part = prefix_at(prefix, event.last_index)
                 if _is_log_of(part, event):
                     return part
         return None
 
-    def _bad_log(self, event: Booted) -> str:
+    def _describe_bad_recovery(self, event: Booted) -> str:
         durable = self._written[0]
-        ends = f"at entry {event.last_index} of term {event.last_term}"
-        should = f"entry {durable.index} of term {durable.term}"
+        actual = f"at entry {event.last_index} of term {event.last_term}"
+        expected = f"entry {durable.index} of term {durable.term}"
         if not event.last_index:
             return (
                 f"{self._node} restarted with an empty log, as if it were new, although its log"
@@ -346,11 +348,11 @@ class Replica:
             )
         if event.last_index < durable.index:
             return (
-                f"{self._node} restarted with a log that ends {ends}, although {should} had been on"
+                f"{self._node} restarted with a log that ends {actual}, although {expected} had been on"
                 " its disk"
             )
         return (
-            f"{self._node} restarted with a log that ends {ends}; that is neither the log that it"
+            f"{self._node} restarted with a log that ends {actual}; that is neither the log that it"
             " last synced nor one that it wrote afterwards"
         )
 
@@ -370,7 +372,7 @@ class Replica:
 
     # --- commit, apply, answer -------------------------------------------------------
 
-    def record_commit(self, event: Committed, here: Sighting) -> None:
+    def record_commit(self, event: Committed, ref: TraceRef) -> None:
         if not self.tracked:
             return
         if event.index < self._commit:
@@ -378,8 +380,8 @@ class Replica:
                 Invariant.COMMIT_POINTS,
                 f"{self._node} moved its commit point back from index {self._commit} to index"
                 f" {event.index} of term {event.term}",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
             )
         prefix = self._entry(event.index, event.term)
         if prefix is None:
@@ -389,28 +391,28 @@ class Replica:
                 f" {event.term}, which is not in its log (it ends at index {self.last.index} of"
                 f" term {self.last.term})",
                 self.last.seen,
-                here,
+                ref,
             )
             return
         if event.index >= self._commit:
-            self._commit, self._commit_seen = event.index, here
+            self._commit, self._commit_ref = event.index, ref
             self._commit_max = max(self._commit_max, event.index)
         if event.leader_term is None:
-            self._cluster.learnt(prefix, here)
+            self._cluster.record_follower_commit(prefix, ref)
         else:
-            self._decided(prefix, event.leader_term, here)
+            self._record_leader_commit(prefix, event.leader_term, ref)
 
-    def _decided(self, prefix: Prefix, term: int, here: Sighting) -> None:
-        if self._leads != term:
+    def _record_leader_commit(self, prefix: Prefix, term: int, ref: TraceRef) -> None:
+        if self._leader_term != term:
             elected = self._cluster.leaders.get(term)
             other = None if elected is None or elected.node == self._node else elected.node
-            but = f"{other} had been elected" if other else "it was not that term's leader"
+            reason = f"{other} had been elected" if other else "it was not that term's leader"
             self._report(
                 Invariant.COMMIT_RULE,
                 f"{self._node} committed entry {prefix.index} of term {prefix.term} as leader of"
-                f" term {term}, but {but}",
+                f" term {term}, but {reason}",
                 elected,
-                here,
+                ref,
             )
         if prefix.term != term:
             self._report(
@@ -418,21 +420,21 @@ class Replica:
                 f"{self._node}, leader of term {term}, committed entry {prefix.index} of the"
                 f" earlier term {prefix.term} by counting replicas",
                 prefix.seen,
-                here,
+                ref,
             )
-        self._electorate.counts(self.last, here)
-        own_disk = self._durable_term == term and holds(self._written[0], prefix)
-        self._cluster.record_decision(term, prefix, here, voters=self.voters, own_disk=own_disk)
+        self._membership.record_voters_used(self.last, ref)
+        own_disk = self._durable_term == term and has_prefix(self._written[0], prefix)
+        self._cluster.record_leader_commit(term, prefix, ref, voters=self.voters, own_disk=own_disk)
 
-    def record_apply(self, event: Applied, here: Sighting) -> None:
-        entry = KnownEntry(event.index, event.term, event.digest, here)
+    def record_apply(self, event: Applied, ref: TraceRef) -> None:
+        entry = KnownEntry(event.index, event.term, event.digest, ref)
         self._cluster.ledger.record_apply(entry, event.result_digest)
         if event.index != self._applied + 1:
             self._report(
                 Invariant.STATE_MACHINE_SAFETY,
                 f"{self._node} applied entry {event.index} of term {event.term} right after entry"
                 f" {self._applied}",
-                here,
+                ref,
             )
         self._applied = event.index
         if not self.tracked:
@@ -442,8 +444,8 @@ class Replica:
                 Invariant.APPLIED_COMMITTED,
                 f"{self._node} applied entry {event.index} of term {event.term} while its commit"
                 f" point was index {self._commit}",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
             )
         prefix = self._entry(event.index, event.term)
         if prefix is None or prefix.digest != event.digest:
@@ -453,15 +455,15 @@ class Replica:
                 f"{self._node} applied entry {event.index} of term {event.term}, but its log does"
                 " not have that same entry",
                 own.seen,
-                here,
+                ref,
             )
 
-    def record_answer(self, event: Answered, term: int, here: Sighting) -> None:
+    def record_answer(self, event: Answered, term: int, ref: TraceRef) -> None:
         if not self.tracked:
             return
         prefix = self._entry(event.index, event.term)
         if prefix is None or event.index > self._commit:
-            where = (
+            reason = (
                 "its log lacks that entry"
                 if prefix is None
                 else "it did not know that the entry was committed"
@@ -469,29 +471,29 @@ class Replica:
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
                 f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
-                f" {event.client}, although {where} (its commit point was index {self._commit})",
-                self._commit_seen,
-                here,
+                f" {event.client}, although {reason} (its commit point was index {self._commit})",
+                self._commit_ref,
+                ref,
             )
         elif event.index > self._applied:
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
                 f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
                 f" {event.client}, but had applied its log only up to index {self._applied}",
-                self._commit_seen,
-                here,
+                self._commit_ref,
+                ref,
             )
-        elif event.term > self._led:
+        elif event.term > self._last_leader_term:
             # A node may acknowledge only entries that it appended itself, as leader.
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
                 f"{self._node} acknowledged a write of client {event.client} as entry"
                 f" {event.index} of term {event.term}, a term that it never led",
                 prefix.seen,
-                here,
+                ref,
             )
         if prefix is not None:
-            self._cluster.record_acknowledgement(term, prefix, event, here)
+            self._cluster.record_acknowledgement(term, prefix, event, ref)
 
     def _entry(self, index: int, term: int) -> Prefix | None:
         if 0 <= index <= self.last.index and self._log[index].term == term:
@@ -502,18 +504,18 @@ class Replica:
         self,
         invariant: Invariant,
         explanation: str,
-        *seen: Witness | None,
+        *witnesses: Witness | None,
         after: Prefix | None = None,
     ) -> None:
-        """Report a violation and blame the last event in ``seen``; the others are only context.
+        """Report a violation and blame the last event in ``witnesses``; the others are only context.
 
         ``after`` is the log that the node is left with, if the violation is a loss of entries.
         """
         logs = None
-        if after is not None and not holds(after, self.last):
+        if after is not None and not has_prefix(after, self.last):
             before = (f"{self._node}, before", self.last)
             logs = side_by_side(before, (f"{self._node}, after", after))
-        self._findings.report(invariant, explanation, *seen, blamed=seen[-1], logs=logs)
+        self._violations.report(invariant, explanation, *witnesses, blamed=witnesses[-1], logs=logs)
 
 
 def _is_log_of(prefix: Prefix, event: Booted) -> bool:

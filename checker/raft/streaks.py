@@ -17,145 +17,153 @@ from hearsay.base.names import SECOND
 from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
 from hearsay.histories.op import FOREVER
 
-BRIEFLY_NS: Final = 2 * SECOND // 10
+SHORT_HOLD_NS: Final = 2 * SECOND // 10
 HOLD_NS: Final = 4 * SECOND // 10
-LONG_NS: Final = 3 * SECOND
-"""The times for which an answer must hold; no field lags for ``LONG_NS`` unless its node stalls."""
+LONG_HOLD_NS: Final = 3 * SECOND
+"""The times for which an answer must hold; no field lags for ``LONG_HOLD_NS`` unless its node stalls."""
 
 STALL_MAX_NS: Final = 5 * SECOND
 """Without a fault, no node that goes on answering is stalled for this long."""
 
-STEP_MAX_NS: Final = SECOND
+PROGRESS_GAP_MAX_NS: Final = SECOND
 """A longer time between two steps of a node's progress may have been a stall."""
 
 POLLS_MIN: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class PollWitness:
     """The witness of a fact: what ``node`` answered, up to the time ``at``."""
 
     node: str
     at: int
-    words: str
+    description: str
 
     def __str__(self) -> str:
-        return f"{self.node} at {self.at / SECOND:.3f} s: {self.words}"
+        return f"{self.node} at {self.at / SECOND:.3f} s: {self.description}"
 
 
 @dataclass(frozen=True, slots=True)
-class PolledLife:
+class Incarnation:
     """The ``polls`` of one life of a node, in order.
 
-    ``watched_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
-    time between two polls counts only up to ``BRIEFLY_NS``, because the node may have been paused;
+    ``observed_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
+    time between two polls counts only up to ``SHORT_HOLD_NS``, because the node may have been paused;
     that of an answer counts only as far as it is usual.
-    ``healed`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
+    ``healed_ns`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
     ``faults`` has the times during which each fault of the run was active.
     """
 
     polls: Sequence[NodePoll]
-    watched_ns: Sequence[int]
-    healed: int
+    observed_ns: Sequence[int]
+    healed_ns: int
     faults: Sequence[range]
 
     def without_faults_ns(self, streak: Streak) -> int:
         """Return the longest time for which ``streak`` was watched while no fault was active."""
         longest = current = 0
-        watched = zip(streak.polls, streak.watched_ns, strict=True)
+        watched = zip(streak.polls, streak.observed_ns, strict=True)
         for (earlier, since), (later, until) in pairwise(watched):
-            is_hit = any(it.start <= later.asked and earlier.asked < it.stop for it in self.faults)
+            is_hit = any(
+                it.start <= later.requested and earlier.requested < it.stop for it in self.faults
+            )
             current = 0 if is_hit else current + until - since
             longest = max(longest, current)
         return longest
 
-    def rests_from(self, k: int) -> bool:
+    def is_settled_from(self, k: int) -> bool:
         """Return whether the node was watched for long, and without a fault, after ``polls[k]``."""
         return (
-            self.polls[k].asked >= self.healed
-            and self.watched_ns[-1] - self.watched_ns[k] >= LONG_NS
+            self.polls[k].requested >= self.healed_ns
+            and self.observed_ns[-1] - self.observed_ns[k] >= LONG_HOLD_NS
         )
 
     def streaks(self, key: Callable[[Status], object]) -> Iterator[Streak]:
         """Split the statuses wherever their ``key`` changes."""
         statuses = [(k, poll) for k, poll in enumerate(self.polls) if isinstance(poll, StatusPoll)]
         for _, group in groupby(statuses, lambda pair: key(pair[1].status)):
-            places, polls = zip(*group, strict=True)
-            rests = places[-1] == statuses[-1][0] and any(map(self.rests_from, places))
-            yield Streak(polls, [self.watched_ns[k] for k in places], rests)
+            indexes, polls = zip(*group, strict=True)
+            is_settled = indexes[-1] == statuses[-1][0] and any(map(self.is_settled_from, indexes))
+            yield Streak(polls, [self.observed_ns[k] for k in indexes], is_settled)
 
 
 @dataclass(frozen=True, slots=True)
 class Streak:
     """Successive ``polls`` of one life of a node that agree in some respect.
 
-    ``rests`` is true if they went on until the end of the run, and for long after its last fault.
+    ``is_settled`` is true if they went on until the end of the run, and for long after its last fault.
     """
 
     polls: Sequence[StatusPoll]
-    watched_ns: Sequence[int]
-    rests: bool
+    observed_ns: Sequence[int]
+    is_settled: bool
 
     @property
     def status(self) -> Status:
         """Return the last status."""
         return self.polls[-1].status
 
-    def held(self, duration_ns: int) -> bool:
+    def held_for(self, duration_ns: int) -> bool:
         """Return whether the polls were repeated, and went on for ``duration_ns``."""
-        watched_ns = self.watched_ns[-1] - self.watched_ns[0]
-        return len(self.polls) >= POLLS_MIN and watched_ns >= duration_ns
+        observed_ns = self.observed_ns[-1] - self.observed_ns[0]
+        return len(self.polls) >= POLLS_MIN and observed_ns >= duration_ns
 
-    def worked(self, duration_ns: int) -> bool:
+    def progressed_for(self, duration_ns: int) -> bool:
         """Return whether the node kept making progress for ``duration_ns``, without a backlog.
 
         The first and the last poll do not count, since their fields may be from outside the streak.
         """
         statuses = [poll.status for poll in self.polls[1:-1]]
         steps = [
-            watched_ns
-            for (before, after), watched_ns in zip(
-                pairwise(statuses), self.watched_ns[2:], strict=False
+            observed_ns
+            for (before, after), observed_ns in zip(
+                pairwise(statuses), self.observed_ns[2:], strict=False
             )
-            if (old := progress(before)) is not None
-            and (progress(after) or 0) >= max(old + 1, before.commit_index or 0)
+            if (old := progress_index(before)) is not None
+            and (progress_index(after) or 0) >= max(old + 1, before.commit_index or 0)
         ]
-        return sum(min(b - a, STEP_MAX_NS) for a, b in pairwise(steps)) >= duration_ns
+        return sum(min(b - a, PROGRESS_GAP_MAX_NS) for a, b in pairwise(steps)) >= duration_ns
 
     def is_certain(self) -> bool:
         """Return whether the polls agree for longer than a lag or a stall can explain."""
-        return self.rests or self.worked(LONG_NS)
+        return self.is_settled or self.progressed_for(LONG_HOLD_NS)
 
-    def seen(self, what: str) -> Seen:
+    def witness(self, what: str) -> PollWitness:
         """Return the polls as a witness; ``what`` is what they said: "leader of term 3"."""
         first, last = self.polls[0], self.polls[-1]
-        since = f"since {first.asked / SECOND:.3f} s, after its start {first.life}"
-        return Seen(first.node, last.answered, f"{what}, in {len(self.polls):,} polls {since}")
+        since = f"since {first.requested / SECOND:.3f} s, after its start {first.incarnation}"
+        return PollWitness(
+            first.node, last.answered, f"{what}, in {len(self.polls):,} polls {since}"
+        )
 
 
-def progress(status: Status) -> int | None:
+def progress_index(status: Status) -> int | None:
     """Return the index up to which the node has committed and applied, as far as it tells."""
     indexes = (status.commit_index, status.applied_index)
     return min((index for index in indexes if index is not None), default=None)
 
 
-def lives_of(polls: Iterable[NodePoll], faults: Sequence[range]) -> dict[str, list[PolledLife]]:
+def incarnations_of(
+    polls: Iterable[NodePoll], faults: Sequence[range]
+) -> dict[str, list[Incarnation]]:
     """Return the lives of each node, oldest first; each node's ``polls`` must be in order.
 
     ``faults`` has the times during which each fault was active.
     """
-    healed = max((fault.stop for fault in faults), default=0)
-    lives_by_node: dict[str, list[PolledLife]] = {}
+    healed_ns = max((fault.stop for fault in faults), default=0)
+    result: dict[str, list[Incarnation]] = {}
     by_node = sorted(polls, key=lambda poll: poll.node)
-    for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.life)):
-        own = list(group)
-        usual_ns = sorted(poll.answered - poll.asked for poll in own)[len(own) // 2]
-        watched_ns = [0]
-        for earlier, later in pairwise(own):
-            answer_ns = min(earlier.answered - earlier.asked, usual_ns)
-            gap_ns = min(later.asked - earlier.answered, BRIEFLY_NS)
-            watched_ns.append(watched_ns[-1] + answer_ns + gap_ns)
-        lives_by_node.setdefault(node, []).append(PolledLife(own, watched_ns, FOREVER, faults))
-    for lives in lives_by_node.values():
-        lives[-1] = replace(lives[-1], healed=healed)
-    return lives_by_node
+    for (node, _), group in groupby(by_node, lambda poll: (poll.node, poll.incarnation)):
+        node_polls = list(group)
+        median_ns = sorted(poll.answered - poll.requested for poll in node_polls)[
+            len(node_polls) // 2
+        ]
+        observed_ns = [0]
+        for earlier, later in pairwise(node_polls):
+            answer_ns = min(earlier.answered - earlier.requested, median_ns)
+            gap_ns = min(later.requested - earlier.answered, SHORT_HOLD_NS)
+            observed_ns.append(observed_ns[-1] + answer_ns + gap_ns)
+        result.setdefault(node, []).append(Incarnation(node_polls, observed_ns, FOREVER, faults))
+    for incarnations in result.values():
+        incarnations[-1] = replace(incarnations[-1], healed_ns=healed_ns)
+    return result

@@ -10,14 +10,14 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import implied_by, model_named
+from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.ending import final_reads_by_key
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:
-    from hearsay.checker.transactions.check import TransactionJudgement
+    from hearsay.checker.transactions.check import TransactionResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class TransactionChecker:
         A read of a list shows the order anyway, and so does any read that must not be stale.  A
         model that allows G0, such as causal consistency, has no order of writes that all share.
         """
-        implied = {model: implied_by(model_named(model)) for model in self.models}
+        implied = {model: implied_by(canonical_model_name(model)) for model in self.models}
         models = tuple(
             model
             for model, weaker in implied.items()
@@ -59,11 +59,15 @@ class TransactionChecker:
         assumed = replace(self.assumed or KeyAssumptions(), final_reads=finals)
         return replace(self, models=models, assumed=assumed) if finals else None
 
-    def judgement(self, history: History, budget: Budget) -> TransactionJudgement:
+    def analyze(self, history: History, budget: Budget) -> TransactionResult:
         """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
-        from hearsay.checker.transactions.check import columns_of, judge  # noqa: PLC0415  Slow.
+        from hearsay.checker.transactions.check import analyze, columns_of  # noqa: PLC0415  Slow.
 
         columns = columns_of(history, self.workload)
-        return judge(
-            columns, self.workload, tuple(map(model_named, self.models)), budget, self.assumed
+        return analyze(
+            columns,
+            self.workload,
+            tuple(map(canonical_model_name, self.models)),
+            budget,
+            self.assumed,
         )

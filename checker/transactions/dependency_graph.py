@@ -10,7 +10,7 @@ from hearsay.histories.history import History
 
 
 def dependency_graph(inferred: Inferred, history: History) -> nx.MultiDiGraph[int]:
-    """Return the graph that ``Judgement.dependency_graph`` describes.
+    """Return the graph that ``Result.dependency_graph`` describes.
 
     An edge to an auxiliary node (see ``Graph``) becomes an edge to each transaction behind it.
     """

@@ -12,13 +12,13 @@ from hearsay.checker.transactions.inference import list_kernels, register_kernel
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
 from hearsay.checker.transactions.polygraph import order_jit, visibility_kernels
 
-COMPILED_FROM: Final = 200_000
+COMPILE_STEPS_MIN: Final = 200_000
 """Kernels are run compiled if they will visit at least this many array elements.
 
 Below that, plain Python finishes in less time than numba needs to start.
 """
 
-_KERNELS: Final = {
+_JIT_FUNCTIONS: Final = {
     name: function
     for module in (
         kernels,
@@ -32,10 +32,10 @@ _KERNELS: Final = {
     for name, function in vars(module).items()
     if isinstance(function, FunctionType) and function.__module__ == module.__name__
 }
-_PLAIN: Final = SimpleNamespace(**_KERNELS)
+_INTERPRETED: Final = SimpleNamespace(**_JIT_FUNCTIONS)
 
 
-def engine(steps: int) -> Any:
+def jit_functions(steps: int) -> Any:
     """Return a namespace with all kernels: compiled for a large job, plain Python for a small one.
 
     Once the compiled kernels are loaded, they are used for small jobs too.
@@ -43,8 +43,8 @@ def engine(steps: int) -> Any:
     Args:
         steps: The size of the job: roughly how many array elements the kernels will visit.
     """
-    if steps < COMPILED_FROM and not _compiled.cache_info().currsize:
-        return _PLAIN
+    if steps < COMPILE_STEPS_MIN and not _compiled.cache_info().currsize:
+        return _INTERPRETED
     return _compiled()
 
 
@@ -52,4 +52,4 @@ def engine(steps: int) -> Any:
 def _compiled() -> Any:
     from hearsay.checker.kernels.jit import jit  # noqa: PLC0415  numba takes long to import
 
-    return SimpleNamespace(**{name: jit(kernel) for name, kernel in _KERNELS.items()})
+    return SimpleNamespace(**{name: jit(plain) for name, plain in _JIT_FUNCTIONS.items()})

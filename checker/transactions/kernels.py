@@ -34,7 +34,7 @@ INTERMEDIATE: Final = 4
 INTERNAL: Final = 8
 FUTURE: Final = 16
 INCOMPATIBLE: Final = 32
-DISORDERED: Final = 64
+MISORDERED: Final = 64
 """A list shows the appends of one transaction in the wrong order.
 
 This and the constants above are bit flags, which say what is wrong with a micro-operation.
@@ -50,7 +50,7 @@ REALTIME: Final = 4
 ``PROCESS`` says that one process ran A and then B. ``WW``, ``WR`` and ``RW`` are the write-write,
 write-read and read-write dependencies (Adya 1999).
 """
-ON: Final = 5
+AUXILIARY: Final = 5
 """The kind of every edge that leaves an auxiliary node (a graph node that is no transaction).
 
 Auxiliary nodes let many dependencies share edges. The path A -rw-> auxiliary -ON-> B stands for one
@@ -108,7 +108,7 @@ def lost_updates(
     outcome: Array,
     external: Array,
     repeated: Array,
-    claimed: Array,
+    first_updater: Array,
     one: Array,
     other: Array,
     slots: Array,
@@ -138,19 +138,19 @@ def lost_updates(
                 slot = seen[seen_offset[m + 1] - 1]
                 if repeated[slot]:
                     continue
-            rival = claimed[slot]
-            if rival < 0:
-                claimed[slot] = t
-            elif rival != t:
+            earlier = first_updater[slot]
+            if earlier < 0:
+                first_updater[slot] = t
+            elif earlier != t:
                 if found < len(one):
-                    one[found] = rival
+                    one[found] = earlier
                     other[found] = t
                     slots[found] = slot
                 found += 1
     return found
 
 
-def build_fans(
+def build_fan_outs(
     target_start: Array,
     target_txn: Array,
     slot_key: Array,
@@ -175,7 +175,7 @@ def build_fans(
         row 0    A B C    B C    C
         row 1    A        A B    A B C
 
-    ``link_fans`` can then connect B to just "C" and "A". The ID of an auxiliary node is
+    ``link_fan_outs`` can then connect B to just "C" and "A". The ID of an auxiliary node is
     ``node_base[slot] + 2 * j + row``. Return the graph's new totals: (edges, nodes).
     """
     for slot in range(len(target_start) - 1):
@@ -197,12 +197,12 @@ def build_fans(
                 edges += 2
         node += 2 * count
         for e in range(edges - 4 * count + 2, edges):
-            kind[e] = ON
+            kind[e] = AUXILIARY
             edge_key[e] = slot_key[slot]
     return edges, node
 
 
-def link_fans(
+def link_fan_outs(
     source_slot: Array,
     source_txn: Array,
     source_kind: Array,
@@ -224,7 +224,7 @@ def link_fans(
     *targets*, and the whole group is a *slot*.
 
     The targets of slot s are ``target_txn[target_start[s] : target_start[s + 1]]``, ascending. If
-    there are several, the paths go through the nodes that ``build_fans`` added.
+    there are several, the paths go through the nodes that ``build_fan_outs`` added.
     """
     for i in range(sources):
         slot = source_slot[i]
@@ -319,7 +319,7 @@ def link_realtime(
                 if current >= 0:
                     src[edges] = current
                     dst[edges] = node
-                    kind[edges] = ON
+                    kind[edges] = AUXILIARY
                     edge_key[edges] = -1
                     edges += 1
                 current = node
@@ -333,7 +333,7 @@ def link_realtime(
         if current >= 0:
             src[edges] = current
             dst[edges] = t
-            kind[edges] = ON
+            kind[edges] = AUXILIARY
             edge_key[edges] = -1
             edges += 1
             sealed = True

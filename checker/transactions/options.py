@@ -14,20 +14,20 @@ class HistoryKind:
 
     Attributes:
         lists: True if reads return lists, and each write appends one element.
-        closed: True if every write is in the history. If not, a value that nobody wrote is not an
+        has_all_writes: True if every write is in the history. If not, a value that nobody wrote is not an
             anomaly, since it may come from elsewhere.
     """
 
     lists: bool
-    closed: bool
+    has_all_writes: bool
 
 
 WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
     {
-        "append": HistoryKind(lists=True, closed=True),
-        "list-append": HistoryKind(lists=True, closed=True),
-        "wr": HistoryKind(lists=False, closed=True),
-        "rw-register": HistoryKind(lists=False, closed=False),
+        "append": HistoryKind(lists=True, has_all_writes=True),
+        "list-append": HistoryKind(lists=True, has_all_writes=True),
+        "wr": HistoryKind(lists=False, has_all_writes=True),
+        "rw-register": HistoryKind(lists=False, has_all_writes=False),
     }
 )
 """The kind of history for each workload name.

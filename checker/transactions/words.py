@@ -10,7 +10,7 @@ from hearsay.base.names import Nanos
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, RW, WR, WW, WW_INFERRED
-from hearsay.histories.notation import clock_for_times, describe_key, describe_value
+from hearsay.histories.notation import describe_key, describe_value, formatter_for_times
 from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
@@ -22,7 +22,7 @@ _STEPS_SHOWN: Final = 5
 _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 
 
-class Words:
+class TxnDescriber:
     """Describes the transactions of one history.
 
     Args:
@@ -35,42 +35,44 @@ class Words:
         self._columns: TxnColumns = inferred.columns
         self._lists = lists
 
-    def txn(self, row: int, keys: Container[int] | None = None, about: Container[int] = ()) -> str:
+    def txn(self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()) -> str:
         """Describe a transaction, and add its outcome if that is failed or unknown.
 
         If ``keys`` is given, a long transaction is cut down to its steps on those keys.  A long
-        list is shown around the first of the versions ``about`` that it has, or else at its end.
+        list is shown around the first of the versions ``focus`` that it has, or else at its end.
 
         Example: ``append x 3; read y -> [1 2]``.
         """
         columns = self._columns
-        every = self.micro_of(row)
-        shown: Sequence[int] = every
-        if keys is not None and len(every) > _STEPS_SHOWN:
-            shown = [m for m in every if int(columns.key[m]) in keys]
-        steps = "; ".join(self._micro(m, row, about) for m in shown)
-        if len(shown) < len(every):
-            steps += f"{'; ' if shown else ''}... ({len(every) - len(shown)} steps on other keys)"
+        micro_ops = self.micro_ops(row)
+        shown: Sequence[int] = micro_ops
+        if keys is not None and len(micro_ops) > _STEPS_SHOWN:
+            shown = [m for m in micro_ops if int(columns.key[m]) in keys]
+        steps = "; ".join(self._describe_micro_op(m, row, focus) for m in shown)
+        if len(shown) < len(micro_ops):
+            steps += (
+                f"{'; ' if shown else ''}... ({len(micro_ops) - len(shown)} steps on other keys)"
+            )
         if columns.outcome[row] == OK:
             return steps
         return f"{steps} ({'failed' if columns.outcome[row] == FAILED else 'unknown'})"
 
     def label(
-        self, row: int, keys: Container[int] | None = None, about: Container[int] = ()
+        self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()
     ) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
-        return f"op {op}, process {process}: {self.txn(row, keys, about)}"
+        return f"op {op}, process {process}: {self.txn(row, keys, focus)}"
 
     def processes(self, *rows: int) -> str:
         """Name the processes of transactions: ``process 3``, ``processes 0, 3 and 1``."""
         names = tuple(dict.fromkeys(str(self._columns.process[row]) for row in rows))
         return f"{'process' if len(names) == 1 else 'processes'} {join_names(names)}"
 
-    def micro_of(self, row: int) -> range:
+    def micro_ops(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
 
-    def _micro(self, m: int, row: int, about: Container[int]) -> str:
+    def _describe_micro_op(self, m: int, row: int, focus: Container[int]) -> str:
         columns = self._columns
         key = describe_key(columns.keys[columns.key[m]])
         if columns.f[m] != READ:
@@ -78,7 +80,7 @@ class Words:
             return f"{verb} {key} {self.value(int(columns.argument[m]))}"
         if columns.outcome[row] != OK:
             return f"read {key}"
-        up_to = next((v for v in self.seen_by(m)[:-_LIST_SHOWN] if v in about), None)
+        up_to = next((v for v in self.versions_read(m)[:-_LIST_SHOWN] if v in focus), None)
         return f"read {key} -> {self.describe_read(m, up_to)}"
 
     def key(self, key: int) -> str:
@@ -132,7 +134,7 @@ class Words:
         start, end = self._columns.seen_offset[m], self._columns.seen_offset[m + 1]
         return int(self._columns.seen[end - 1]) if end > start else -1
 
-    def seen_by(self, m: int) -> list[int]:
+    def versions_read(self, m: int) -> list[int]:
         """Return the IDs of the values that the read with micro-operation index ``m`` saw."""
         columns = self._columns
         return [int(v) for v in columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]]]
@@ -142,35 +144,35 @@ class Words:
         columns = self._columns
         return [
             int(columns.argument[m])
-            for m in self.micro_of(row)
+            for m in self.micro_ops(row)
             if columns.f[m] != READ and columns.key[m] == key
         ]
 
-    def wrote(self, row: int, key: int) -> str:
-        """Describe the last write of a transaction to ``key``: ``wrote 4``, ``appended 4``."""
+    def describe_write(self, row: int, key: int) -> str:
+        """Describe the last write of a transaction to ``key``: ``describe_write 4``, ``appended 4``."""
         verb = "appended" if self._lists else "wrote"
         return f"{verb} {self.value(self.writes(row, key)[-1])}"
 
-    def own_before(self, m: int) -> str:
+    def describe_own_prior_ops(self, m: int) -> str:
         """Describe what the same transaction had done to the key of read ``m`` before that read.
 
         Example: ``read x -> [1] and then appended 2``.
         """
         columns = self._columns
-        said = list[str]()
+        phrases = list[str]()
         key = int(columns.key[m])
         row = int(self._inferred.writes.txn_of[m])
         for before in range(m - 1, int(columns.offset[row]) - 1, -1):
             if columns.key[before] != key:
                 continue
             if columns.f[before] == READ:
-                said.insert(0, f"read {self.key(key)} -> {self.describe_read(before)}")
+                phrases.insert(0, f"read {self.key(key)} -> {self.describe_read(before)}")
                 break
             verb = "appended" if self._lists else "written"
-            said.insert(0, f"{verb} {self.value(int(columns.argument[before]))}")
+            phrases.insert(0, f"{verb} {self.value(int(columns.argument[before]))}")
             if not self._lists:
                 break
-        return " and then ".join(said)
+        return " and then ".join(phrases)
 
     def misses_own_write(self, m: int) -> bool:
         """Return whether the read ``m`` lacks what its transaction had written to the key."""
@@ -178,17 +180,17 @@ class Words:
         before = slice(int(columns.offset[self._inferred.writes.txn_of[m]]), m)
         is_own = (columns.f[before] != READ) & (columns.key[before] == columns.key[m])
         own = columns.argument[before][is_own].tolist()
-        return not Counter(own if self._lists else own[-1:]) <= Counter(self.seen_by(m))
+        return not Counter(own if self._lists else own[-1:]) <= Counter(self.versions_read(m))
 
-    def reads(self, row: int, key: int) -> list[int]:
+    def external_reads(self, row: int, key: int) -> list[int]:
         """Return the micro-operations in which a transaction read ``key`` before writing it."""
         columns, external = self._columns, self._inferred.external
-        return [m for m in self.micro_of(row) if external[m] and columns.key[m] == key]
+        return [m for m in self.micro_ops(row) if external[m] and columns.key[m] == key]
 
-    def every_read(self, row: int, key: int) -> list[int]:
+    def all_reads(self, row: int, key: int) -> list[int]:
         """Return all reads of ``key`` in one transaction, even those that follow its own writes."""
         columns = self._columns
-        return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
+        return [m for m in self.micro_ops(row) if columns.f[m] == READ and columns.key[m] == key]
 
     def dependency(self, step: Step, names: Sequence[str]) -> str:
         """Explain one edge of a cycle in a sentence: ``T1 must precede T2: ...``.
@@ -196,24 +198,24 @@ class Words:
         ``names`` has the labels for the earlier and the later transaction.
         """
         one, other = names
-        begin = f"{one} must precede {other}: "
+        prefix = f"{one} must precede {other}: "
         if step.kind in (WW, WW_INFERRED):
-            return begin + self._overwrote(step, one, other)
+            return prefix + self._describe_ww(step, one, other)
         if step.kind == WR:
-            return begin + self._read_from(step, one, other)
+            return prefix + self._describe_wr(step, one, other)
         if step.kind == RW:
-            return begin + "".join(self.describe_miss(step, one, other))
+            return prefix + "".join(self.describe_rw(step, one, other))
         if step.kind == PROCESS:
-            return f"{begin}process {self._columns.process[step.src]} executed {one}, then {other}"
+            return f"{prefix}process {self._columns.process[step.src]} executed {one}, then {other}"
         ended, began = self._columns.completed[step.src], self._columns.invoked[step.dst]
         last = int(self._columns.index[step.dst])
-        clock = clock_for_times((Nanos(int(ended)), Nanos(int(began))), last)
+        clock = formatter_for_times((Nanos(int(ended)), Nanos(int(began))), last)
         return (
-            f"{begin}{one} ended at {clock(Nanos(int(ended)))}, "
+            f"{prefix}{one} ended at {clock(Nanos(int(ended)))}, "
             f"before {other} began at {clock(Nanos(int(began)))}"
         )
 
-    def _overwrote(self, step: Step, one: str, other: str) -> str:
+    def _describe_ww(self, step: Step, one: str, other: str) -> str:
         key = self.key(step.key)
         later = self.writes(step.dst, step.key)
         earlier = self.writes(step.src, step.key)
@@ -230,9 +232,9 @@ class Words:
             )
             return (
                 f"{other} appended {self.value(seen[0])} to {key} after {one} appended "
-                f"{self.value(before)}, as {self._witness(step.key, seen[0])} shows"
+                f"{self.value(before)}, as {self._describe_longest_read(step.key, seen[0])} shows"
             )
-        seen = [self.last_seen(m) for m in self.every_read(step.dst, step.key)]
+        seen = [self.last_seen(m) for m in self.all_reads(step.dst, step.key)]
         version = next((v for v in earlier if v in seen), earlier[-1])
         old, new = self.value(version), self.value(later[-1])
         if self._has_read(step.dst, step.key, version):
@@ -246,11 +248,11 @@ class Words:
             return _ASSUMED
         return f", as the final read in op {self._columns.index[reader]} shows"
 
-    def _read_from(self, step: Step, one: str, other: str) -> str:
+    def _describe_wr(self, step: Step, one: str, other: str) -> str:
         written = self.writes(step.src, step.key)
-        for m in self.every_read(step.dst, step.key):
+        for m in self.all_reads(step.dst, step.key):
             own = self.writes(step.dst, step.key) if self._lists else ()
-            version = next((v for v in self.seen_by(m)[::-1] if v not in own), -1)
+            version = next((v for v in self.versions_read(m)[::-1] if v not in own), -1)
             if version in written:
                 whose = f"which {one} wrote"
                 if self._lists:
@@ -259,14 +261,14 @@ class Words:
                 return f"{other} read {self.key(step.key)} -> {self.describe_read(m)}, {whose}"
         raise AssertionError(f"no read justifies the wr edge {step}")
 
-    def describe_miss(self, step: Step, one: str, other: str) -> tuple[str, str]:
+    def describe_rw(self, step: Step, one: str, other: str) -> tuple[str, str]:
         """Return two phrases for an rw edge: which write the read missed, and how that is known.
 
         ``one`` is the name to use for the reader, ``other`` that for the writer.
         """
         later = self.writes(step.dst, step.key)
         key = self.key(step.key)
-        for m in self.reads(step.src, step.key):
+        for m in self.external_reads(step.src, step.key):
             version = self.last_seen(m)
             read = f"{one} read {key} -> {self.describe_read(m)}"
             if self._lists:
@@ -275,7 +277,7 @@ class Words:
                 unseen = [v for v in later if self._inferred.position[v] < 0]
                 if missed:
                     what = f"{read}, without the {self.value(missed[0])} that {other} appended"
-                    return what, f", as {self._witness(step.key, missed[0])} shows"
+                    return what, f", as {self._describe_longest_read(step.key, missed[0])} shows"
                 if unseen:
                     what = f"{read}, without the {self.value(unseen[0])} that {other} appended"
                     return what, " (no read ever saw it)"
@@ -288,29 +290,27 @@ class Words:
                 return what, f" later{self._why_later(later[-1])}"
         raise AssertionError(f"no read justifies the rw edge {step}")
 
-    def _witness(self, key: int, version: int) -> str:
-        m = int(self._inferred.longest[key])
+    def _describe_longest_read(self, key: int, version: int) -> str:
+        m = int(self._inferred.longest_read[key])
         op = self._columns.index[self._inferred.writes.txn_of[m]]
         return f"the read of {self.key(key)} -> {self.describe_read(m, version)} in op {op}"
 
     def _has_read(self, row: int, key: int, version: int) -> bool:
-        return any(self.last_seen(m) == version for m in self.every_read(row, key))
+        return any(self.last_seen(m) == version for m in self.all_reads(row, key))
 
-    def name_transactions(
-        self, rows: Iterable[int], keys: Container[int] | None = None, about: Container[int] = ()
+    def legend(
+        self, rows: Iterable[int], keys: Container[int] | None = None, focus: Container[int] = ()
     ) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 
-        ``keys`` and ``about`` say what to show of long transactions and lists; see ``txn``.
+        ``keys`` and ``focus`` say what to show of long transactions and lists; see ``txn``.
         """
         for number, row in enumerate(rows, start=1):
-            yield f"T{number} = {self.label(row, keys, about)}"
+            yield f"T{number} = {self.label(row, keys, focus)}"
 
     def cycle(self, steps: Sequence[Step]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""
-        yield from self.name_transactions(
-            (step.src for step in steps), {step.key for step in steps}
-        )
+        yield from self.legend((step.src for step in steps), {step.key for step in steps})
         name = {step.src: f"T{number}" for number, step in enumerate(steps, start=1)}
         for step in steps[:-1]:
             yield self.dependency(step, (name[step.src], name[step.dst]))

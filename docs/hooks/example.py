@@ -16,11 +16,11 @@ from mkdocs.structure.files import File
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import write_run
 from hearsay.report.writing import store_verdict
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 
 PICTURE = Path(__file__).parents[1] / "report.png"
@@ -30,7 +30,7 @@ RUN = Task(
     number=0,
     live=False,
     seed=12,
-    given={
+    given_options={
         "workload": "register",
         "nodes": 3,
         "faults": ("partition", "kill"),
@@ -44,8 +44,8 @@ RUN = Task(
 
 def example_report() -> str:
     """Simulate a cluster with a planted bug, and return its report."""
-    plan = draw_plan(RUN.seed, RUN.given)
-    record = record_of(plan.options, RUN.command(), (), 0, world=plan.world)
+    plan = sample_plan(RUN.seed, RUN.given)
+    record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.world)
     with TemporaryDirectory() as folder:
         store = RunStore(Path(folder))
         run = write_run(store, record, simulate(plan))

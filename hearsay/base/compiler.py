@@ -32,90 +32,94 @@ from hearsay.base.wall_clock import deadlines_suspended, monotonic_seconds
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
-LINES_MAX = 2_000_000
+INTERPRETED_LINES_MAX = 2_000_000
 """A kernel is compiled once this process has interpreted so many of its lines: about a second."""
 
 _BYTES_PER_LINE: Final = 1_000
 """Copying so many bytes of a kernel's arguments counts as interpreting one line."""
 _LINES_PER_CALL: Final = 1_000
 """Beginning to interpret a kernel counts as so many lines."""
-_PLAIN: Final = "__plain__"
+_INTERPRETED_MARKER: Final = "__plain__"
 """A global name that only interpreted kernels have."""
-_TURN_SECONDS: Final = 60.0
+_LOCK_TIMEOUT_S: Final = 60.0
 """How long to wait for another process that compiles the same kernel; it may have been stopped."""
-_PRIVATE: Final = (
+_NUMBA_INTERNALS: Final = (
     (CPUDispatcher, "_compile_for_args"),
     (FunctionCache, "_index_key"),
     (IndexDataCacheFile, "_load_index"),
 )
-"""The private methods of numba that ``_Kernel`` overrides or calls."""
+"""The private methods of numba that ``_JitDispatcher`` overrides or calls."""
 
 
-def kernel(function: _Function, *, is_hot: bool = False, **options: Any) -> _Function:
+def lazy_jit(function: _Function, *, is_hot: bool = False, **options: Any) -> _Function:
     """Return ``function`` as a cached kernel; ``options`` are those of ``numba.njit``.
 
     A kernel that ``is_hot`` gets only large jobs, and is never interpreted.
     """
     if vars(config)["DISABLE_JIT"]:
         return function
-    if not all(hasattr(owner, name) for owner, name in _PRIVATE):
+    if not all(hasattr(owner, name) for owner, name in _NUMBA_INTERNALS):
         return cast("_Function", njit(cache=True, **options)(function))
-    dispatcher = _Kernel(function, targetoptions={"nopython": True, **options})
-    dispatcher.lines = LINES_MAX if is_hot else 0
+    dispatcher = _JitDispatcher(function, targetoptions={"nopython": True, **options})
+    dispatcher.lines = INTERPRETED_LINES_MAX if is_hot else 0
     dispatcher.enable_caching()
     return cast("_Function", dispatcher)
 
 
-def inner_kernel(function: _Function, **options: Any) -> _Function:
+def callee_jit(function: _Function, **options: Any) -> _Function:
     """Return ``function`` for kernels to call; Python cannot, which halves the compile time."""
     options |= {"no_cpython_wrapper": True, "no_cfunc_wrapper": True}
     return cast("_Function", njit(**options)(function))
 
 
-class _TooLong(Exception):
-    """A kernel has been interpreted for ``LINES_MAX`` lines."""
+class _LineLimitExceeded(Exception):
+    """A kernel has been interpreted for ``INTERPRETED_LINES_MAX`` lines."""
 
 
-class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
+class _JitDispatcher(cast("Any", CPUDispatcher)):  # type: ignore[misc]
     lines: int
     """How many lines have been interpreted."""
 
     def _compile_for_args(self, *args: Any) -> Any:
         """Return what to call with ``args``; numba asks if it has no machine code for them yet."""
-        if self.lines < LINES_MAX and not self._is_cached(tuple(map(self.typeof_pyval, args))):
+        if self.lines < INTERPRETED_LINES_MAX and not self._is_cached(
+            tuple(map(self.typeof_pyval, args))
+        ):
             return self._interpret
         return super()._compile_for_args(*args)
 
     def _interpret(self, *args: Any) -> Any:
         """Run as plain Python. If that takes too long, undo it and run compiled."""
-        arrays = list(_writable(args))
+        arrays = list(_writable_arrays(args))
         lines = self.lines + _LINES_PER_CALL + sum(a.nbytes for a in arrays) // _BYTES_PER_LINE
-        before = [(array, array.copy()) for array in arrays] if lines < LINES_MAX else []
+        backups = (
+            [(array, array.copy()) for array in arrays] if lines < INTERPRETED_LINES_MAX else []
+        )
 
         def count(*_: object) -> Any:
             nonlocal lines
             lines += 1
-            if lines > LINES_MAX:
-                raise _TooLong
+            if lines > INTERPRETED_LINES_MAX:
+                raise _LineLimitExceeded
             return count
 
         def enter(frame: FrameType, *_: object) -> Any:
             # Finalizers and signal handlers run in between, and must not be interrupted.
-            return count if _PLAIN in frame.f_globals else None
+            return count if _INTERPRETED_MARKER in frame.f_globals else None
 
-        function = _plain(self.py_func)
+        function = _interpreted_copy(self.py_func)
         tracer = sys.gettrace()
         # Machine integers wrap around, where numpy warns and Python's own do not fit.
-        with np.errstate(over="ignore"), suppress(_TooLong, OverflowError):
+        with np.errstate(over="ignore"), suppress(_LineLimitExceeded, OverflowError):
             sys.settrace(enter)
             try:
                 result = function(*args)
             finally:
                 sys.settrace(tracer)
             self.lines = lines
-            return _as_compiled(result)
-        self.lines = LINES_MAX
-        for array, content in before:
+            return _to_python_scalars(result)
+        self.lines = INTERPRETED_LINES_MAX
+        for array, content in backups:
             array[...] = content
         return self(*args)
 
@@ -123,9 +127,9 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
         if signature in self.overloads or self._is_cached(signature):
             return super().compile(signature)
         with global_compiler_lock, deadlines_suspended():
-            while kernel_cache.before_compiling:
-                kernel_cache.before_compiling.pop()()
-            with self._turn():
+            while kernel_cache.pre_compile_hooks:
+                kernel_cache.pre_compile_hooks.pop()()
+            with self._compile_lock():
                 return super().compile(signature)
 
     def _has_cache(self) -> bool:
@@ -139,7 +143,7 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
         return key in stored._cache_file._load_index()  # noqa: SLF001
 
     @contextmanager
-    def _turn(self) -> Iterator[None]:
+    def _compile_lock(self) -> Iterator[None]:
         """Keep other processes from compiling this kernel; they will find it in the cache.
 
         If two stored it at once for different types, numba could mix up the two machine codes.
@@ -148,10 +152,10 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
             yield
             return
         folder = Path(self.stats.cache_path)
-        end = monotonic_seconds() + _TURN_SECONDS
+        deadline_s = monotonic_seconds() + _LOCK_TIMEOUT_S
         folder.mkdir(parents=True, exist_ok=True)
         with (folder / f"{self.py_func.__module__}.{self.__name__}.lock").open("w") as lock:
-            while monotonic_seconds() < end:
+            while monotonic_seconds() < deadline_s:
                 with suppress(BlockingIOError):
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break
@@ -161,26 +165,26 @@ class _Kernel(cast("Any", CPUDispatcher)):  # type: ignore[misc]
             yield
 
 
-def _writable(value: object) -> Iterator[np.ndarray[Any, Any]]:
+def _writable_arrays(value: object) -> Iterator[np.ndarray[Any, Any]]:
     if isinstance(value, np.ndarray) and value.flags.writeable:
         yield value
     elif isinstance(value, tuple):
         for item in value:
-            yield from _writable(item)
+            yield from _writable_arrays(item)
 
 
-def _as_compiled(result: object) -> object:
+def _to_python_scalars(result: object) -> object:
     """Replace numpy's numbers by Python's, which compiled kernels return."""
     if type(result) is tuple:
-        return tuple(map(_as_compiled, result))
+        return tuple(map(_to_python_scalars, result))
     return result.item() if isinstance(result, np.generic) else result
 
 
 @cache
-def _plain(function: FunctionType) -> FunctionType:
+def _interpreted_copy(function: FunctionType) -> FunctionType:
     """Return a copy of ``function`` that calls other kernels as plain Python, too."""
-    names = {**function.__globals__, _PLAIN: True}
+    names = {**function.__globals__, _INTERPRETED_MARKER: True}
     for name in function.__code__.co_names:
         if isinstance(callee := names.get(name), Dispatcher):
-            names[name] = _plain(callee.py_func)
+            names[name] = _interpreted_copy(callee.py_func)
     return FunctionType(function.__code__, names, argdefs=function.__defaults__)

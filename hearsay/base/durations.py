@@ -16,7 +16,7 @@ Unit: TypeAlias = Literal["s", "ms"]
 """The unit in which an option keeps its value."""
 
 _SECOND: Final = 10**9
-_NANOSECONDS: Final = {
+_UNIT_NS: Final = {
     "d": 86_400 * _SECOND,
     "h": 3_600 * _SECOND,
     "min": 60 * _SECOND,
@@ -27,10 +27,10 @@ _NANOSECONDS: Final = {
     "ns": 1,
 }
 _PART: Final = re.compile(
-    rf"([0-9]{{1,40}}(?:\.[0-9]{{1,40}})?|\.[0-9]{{1,40}}) ?({'|'.join(_NANOSECONDS)}) ?"
+    rf"([0-9]{{1,40}}(?:\.[0-9]{{1,40}})?|\.[0-9]{{1,40}}) ?({'|'.join(_UNIT_NS)}) ?"
 )
 _PARTS: Final = re.compile(rf"[+-]?(?:{_PART.pattern}){{1,7}}")
-_NAMES: Final = {"s": "seconds", "ms": "milliseconds"}
+_UNIT_NAMES: Final = {"s": "seconds", "ms": "milliseconds"}
 
 
 def parse_duration(value: object, unit: Unit = "s") -> float:
@@ -42,10 +42,10 @@ def parse_duration(value: object, unit: Unit = "s") -> float:
         BadInput: The value is no duration, or a negative one.  The message does not name the option
             or field; the caller adds that.
     """
-    if isinstance(value, str) and (time := nanoseconds_in(value)) is not None:
-        number = float(time / _NANOSECONDS[unit])
+    if isinstance(value, str) and (time_ns := parse_nanos(value)) is not None:
+        number = float(time_ns / _UNIT_NS[unit])
     else:
-        number = _number(value)
+        number = _to_float(value)
         if unit == "ms" and 0 <= number < math.inf:
             raise BadInput(f"{number:g} needs a unit: write {number:g}ms or {number:g}s")
     if not math.isfinite(number):
@@ -56,19 +56,19 @@ def parse_duration(value: object, unit: Unit = "s") -> float:
     return number
 
 
-def whole_duration(value: object, unit: Unit) -> int:
+def parse_whole_duration(value: object, unit: Unit) -> int:
     """Return ``parse_duration(value, unit)``, but refuse a fraction of the unit, too."""
     number = parse_duration(value, unit)
     if not number.is_integer():
-        raise BadInput(f"{value} is not a whole number of {_NAMES[unit]}")
+        raise BadInput(f"{value} is not a whole number of {_UNIT_NAMES[unit]}")
     return int(number)
 
 
-def nanoseconds_in(text: str) -> Fraction | None:
+def parse_nanos(text: str) -> Fraction | None:
     """Return the length of a duration that names its units and may have a sign; else ``None``."""
     if not _PARTS.fullmatch(text):
         return None
-    parts = [(Fraction(count), _NANOSECONDS[unit]) for count, unit in _PART.findall(text)]
+    parts = [(Fraction(count), _UNIT_NS[unit]) for count, unit in _PART.findall(text)]
     sizes = [size for _, size in parts]
     if sizes != sorted(set(sizes), reverse=True):  # "5s5m" and "1m1m" are slips.
         return None
@@ -76,7 +76,7 @@ def nanoseconds_in(text: str) -> Fraction | None:
     return -total if text.startswith("-") else total
 
 
-def _number(value: object) -> float:
+def _to_float(value: object) -> float:
     """Return ``value`` as a float; NaN if it is no number."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return math.nan

@@ -41,7 +41,7 @@ class ReportError(HearsayError):
     """The report could not be written.  The verdict of the run stands nevertheless."""
 
 
-class WrongField(ValueError):
+class BadField(ValueError):
     """A field of a fault, a trigger or a condition has an impossible value."""
 
     def __init__(self, field: str, problem: str) -> None:

@@ -18,12 +18,14 @@ Value = TypeVar("Value")
 
 
 @contextmanager
-def writing(path: Path, failure: type[HearsayError] = EnvironmentFailure) -> Iterator[None]:
-    """Convert an ``OSError`` to the exception class ``failure``, naming ``path``."""
+def wrap_os_errors(
+    path: Path, error_type: type[HearsayError] = EnvironmentFailure
+) -> Iterator[None]:
+    """Convert an ``OSError`` to the exception class ``error_type``, naming ``path``."""
     try:
         yield
     except OSError as error:
-        raise failure(f"{path}: {error.strerror}") from error
+        raise error_type(f"{path}: {error.strerror}") from error
 
 
 def digest_of(path: Path) -> str:
@@ -32,7 +34,7 @@ def digest_of(path: Path) -> str:
         return file_digest(file, "sha256").hexdigest()[:32]
 
 
-def replace_file(path: Path, data: bytes) -> None:
+def write_atomically(path: Path, data: bytes) -> None:
     """Write a file atomically.  If ``path`` is a link, replace the link and leave its target alone.
 
     Raises:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def suspend_collection() -> Iterator[None]:
+def suspend_gc() -> Iterator[None]:
     """Suspend cyclic garbage collection inside this context.
 
     Histories hold no cycles, yet scanning millions of operations for cycles takes a third of the
@@ -24,7 +24,7 @@ def suspend_collection() -> Iterator[None]:
             gc.enable()
 
 
-def collect_seldom() -> None:
+def relax_gc() -> None:
     """Collect cyclic garbage less often in this process, which creates many objects and keeps few.
 
     The collector also stops scanning the objects that exist now. As a result, a simulated run with

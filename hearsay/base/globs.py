@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 
 
 def matches(name: str, glob: str) -> bool:
@@ -22,14 +22,14 @@ def is_glob(text: str) -> bool:
 
 
 def require_glob(field: str, text: str) -> None:
-    """Raise ``WrongField`` unless ``text``, the value of ``field``, is such a glob."""
+    """Raise ``BadField`` unless ``text``, the value of ``field``, is such a glob."""
     if not is_glob(text):
-        raise WrongField(
+        raise BadField(
             field, f'{text!r} is not a glob within the node\'s directory, such as "*.wal"'
         )
 
 
-def anywhere(glob: str) -> str:
+def recursive_glob(glob: str) -> str:
     """Return ``glob`` as a fault means it: without a slash, it matches in any directory."""
     return glob if "/" in glob else f"**/{glob}"
 

@@ -17,21 +17,21 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.operating_system import user_cache
+from hearsay.base.operating_system import user_cache_dir
 
 _ROOT: Final = Path(__file__).resolve().parents[2]
 _PACKAGES: Final = ("checker", "histories")
 _DIRECTORY: Final = ".kernels"
-_VARIABLE: Final = "NUMBA_CACHE_DIR"
+_ENV_VAR: Final = "NUMBA_CACHE_DIR"
 _DIGEST: Final = re.compile(r"[0-9a-f]{16}")
 _IMPORT: Final = re.compile(rb"^from hearsay\.([\w.]+) import (\([^)]*\)|.*)", re.MULTILINE)
 _CONSTANT: Final = re.compile(rb"\b[A-Z][A-Z\d_]+\b")
 
-before_compiling: Final[list[Callable[[], None]]] = []
+pre_compile_hooks: Final[list[Callable[[], None]]] = []
 """Functions to call, once, when this process first has to wait for the compiler."""
 
 
-def use_kernel_cache(root: Path = _ROOT) -> None:
+def use_jit_cache(root: Path = _ROOT) -> None:
     """Set the cache directory for this process and its children; call it before importing numba.
 
     The directory is named after a hash of the kernels' source files, which takes a few milliseconds
@@ -39,38 +39,38 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
     folder, the folder for temporary files. If there is none, each process compiles what it needs.
     Do nothing if the user has set NUMBA_CACHE_DIR.
     """
-    if _VARIABLE in os.environ:
+    if _ENV_VAR in os.environ:
         return
     digest = _digest(root)
-    for folder in _folders(root):
+    for folder in _candidate_dirs(root):
         with suppress(OSError):
             directory = folder / digest
             if not directory.is_dir():
                 directory.mkdir(parents=True, exist_ok=True)
                 _remove_other_versions(directory)
             if os.access(directory, os.W_OK):
-                os.environ[_VARIABLE] = str(directory)
+                os.environ[_ENV_VAR] = str(directory)
                 return
-    _do_without_cache()
+    _disable_cache()
 
 
-def receipt(sample: str) -> Path | None:
+def stamp_file(sample: str) -> Path | None:
     """Return the file that exists once the kernels for ``sample`` are cached; None if no cache."""
-    directory = os.environ.get(_VARIABLE)
+    directory = os.environ.get(_ENV_VAR)
     return Path(directory, f"{sample}.compiled") if directory else None
 
 
-def _folders(root: Path) -> Iterator[Path]:
+def _candidate_dirs(root: Path) -> Iterator[Path]:
     """Yield the folders that may hold the caches of the installation at ``root``, best first."""
     yield root / _DIRECTORY
     installation = blake2b(bytes(root), digest_size=8).hexdigest()
-    temporary = os.environ.get("TMPDIR") or "/tmp"  # noqa: S108  ``_claim`` makes it safe.
-    for folder in (user_cache(), Path(temporary, f"hearsay-{os.geteuid()}")):
-        if folder.is_absolute() and _claim(folder):
+    temporary = os.environ.get("TMPDIR") or "/tmp"  # noqa: S108  ``_ensure_private_dir`` makes it safe.
+    for folder in (user_cache_dir(), Path(temporary, f"hearsay-{os.geteuid()}")):
+        if folder.is_absolute() and _ensure_private_dir(folder):
             yield folder / f"kernels-{installation}"
 
 
-def _claim(folder: Path) -> bool:
+def _ensure_private_dir(folder: Path) -> bool:
     """Create ``folder`` if it is missing; return whether no other user can have written to it.
 
     Numba executes what it finds in its cache, so another user's folder or link must not be used.
@@ -96,7 +96,7 @@ def _remove_other_versions(directory: Path) -> None:
             shutil.rmtree(other, ignore_errors=True)  # This refuses to follow a link.
 
 
-def _do_without_cache() -> None:
+def _disable_cache() -> None:
     """Make numba ignore ``cache=True``, which is an error if it finds no place to write to."""
     from numba.core.dispatcher import Dispatcher  # noqa: PLC0415  It is slow to import.
 

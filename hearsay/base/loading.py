@@ -17,20 +17,20 @@ from types import ModuleType
 from typing import Any, Final, TypeVar
 
 from hearsay.base.errors import BadOption
-from hearsay.base.mistakes import Raised, in_time
+from hearsay.base.mistakes import UserException, call_with_timeout
 
 Kind = TypeVar("Kind")
 
-IMPORT_MAX_S: Final = 30.0
+IMPORT_TIMEOUT_S: Final = 30.0
 
 
-def names_code(text: str) -> bool:
+def is_import_path(text: str) -> bool:
     """Return whether ``text`` names a file or a module, and not something of Hearsay's stock."""
     return ":" in text or text.endswith(".py")
 
 
-def load(where: str, kind: type[Kind], option: str) -> Kind:
-    """Return the object of this ``kind`` that ``where`` names.  This runs the user's code.
+def load(import_path: str, kind: type[Kind], option: str) -> Kind:
+    """Return the object of this ``kind`` that ``import_path`` names.  This runs the user's code.
 
     NAME may be an instance, or a class that needs no arguments. It defaults to the name of
     ``kind`` in lower case: ``system``, ``model``. Messages begin with ``option``: "--model".
@@ -38,22 +38,24 @@ def load(where: str, kind: type[Kind], option: str) -> Kind:
     Raises:
         BadInput: There is no such file, module or name, it is of another kind, or the code fails.
     """
-    place, colon, name = where.rpartition(":")
+    source, colon, name = import_path.rpartition(":")
     if not colon:
-        place = where
+        source = import_path
         name = kind.__name__.lower()
     try:
-        found = getattr(in_time(_imported, place, seconds=IMPORT_MAX_S), name, None)
+        found = getattr(
+            call_with_timeout(_import_source, source, seconds=IMPORT_TIMEOUT_S), name, None
+        )
         if isinstance(found, type) and issubclass(found, kind):
-            found = in_time(found, seconds=IMPORT_MAX_S)
-    except Raised as error:
-        raise BadOption(option, f"{place}: {error}") from error
+            found = call_with_timeout(found, seconds=IMPORT_TIMEOUT_S)
+    except UserException as error:
+        raise BadOption(option, f"{source}: {error}") from error
     if found is None:
         raise BadOption(
-            option, f"{place} has no {name!r}; assign your {kind.__name__} to that variable"
+            option, f"{source} has no {name!r}; assign your {kind.__name__} to that variable"
         )
     if not isinstance(found, kind):
-        raise BadOption(option, f"{name!r} in {place} is not a {kind.__name__}")
+        raise BadOption(option, f"{name!r} in {source} is not a {kind.__name__}")
     return found
 
 
@@ -74,7 +76,7 @@ def files_of_module(name: str) -> list[Path]:
     return []
 
 
-def is_own(file: Path) -> bool:
+def is_hearsay_file(file: Path) -> bool:
     """Return whether a resolved path is a part of Hearsay; in a checkout, some parts are links."""
     return any(file.is_relative_to(part.resolve()) for part in Path(__file__).parents[1].iterdir())
 
@@ -87,13 +89,13 @@ def instance_of(given: object, kind: type[Kind], option: str) -> Kind | None:
     """
     if isinstance(given, type) and issubclass(given, kind):
         try:
-            return in_time(given, seconds=IMPORT_MAX_S)
-        except Raised as error:
+            return call_with_timeout(given, seconds=IMPORT_TIMEOUT_S)
+        except UserException as error:
             raise BadOption(option, str(error)) from error
     return given if isinstance(given, kind) else None
 
 
-def name_of(given: object, kind: type, option: str) -> str | None:
+def register_object(value: object, kind: type, option: str) -> str | None:
     """Return the text for an option that a program gave as a text, a path, a class or an instance.
 
     Options, ``run.json`` and commands hold only texts.  An object is named "FILE.py:NAME" after a
@@ -102,19 +104,17 @@ def name_of(given: object, kind: type, option: str) -> str | None:
     Raises:
         BadInput: It is not of this ``kind``.
     """
-    if given is None or isinstance(given, str | PathLike):
-        return None if given is None else fspath(given)
-    its_class = given if isinstance(given, type) else type(given)
-    if not issubclass(its_class, kind):
-        raise BadOption(option, f"{given!r:.60} is not a hearsay.{kind.__name__}")
-    holders = (
-        (scope, name) for scope in _scopes(its_class) for name in scope if scope[name] is given
-    )
-    fallback = next(_scopes(its_class)), its_class.__name__
+    if value is None or isinstance(value, str | PathLike):
+        return None if value is None else fspath(value)
+    cls = value if isinstance(value, type) else type(value)
+    if not issubclass(cls, kind):
+        raise BadOption(option, f"{value!r:.60} is not a hearsay.{kind.__name__}")
+    holders = ((scope, name) for scope in _scopes(cls) for name in scope if scope[name] is value)
+    fallback = next(_scopes(cls)), cls.__name__
     scope, name = next((each for each in holders if _is_importable(*each)), fallback)
     file = scope.get("__file__") or ""
-    place = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
-    return f"{place}:{name}"
+    source = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
+    return f"{source}:{name}"
 
 
 def _is_importable(scope: dict[str, Any], name: str) -> bool:
@@ -125,29 +125,31 @@ def _is_importable(scope: dict[str, Any], name: str) -> bool:
     return any(re.match(rf"(class )?{name}\b", line) for line in lines)
 
 
-def _scopes(its_class: type) -> Iterator[dict[str, Any]]:
+def _scopes(cls: type) -> Iterator[dict[str, Any]]:
     """Yield the globals of the module of a class, and then those of the callers."""
-    module = sys.modules.get(its_class.__module__)
-    yield dict(vars(module)) if module else {"__name__": its_class.__module__}
+    module = sys.modules.get(cls.__module__)
+    yield dict(vars(module)) if module else {"__name__": cls.__module__}
     yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(currentframe()))
 
 
-def _imported(place: str) -> ModuleType:
-    """Import the file or module ``place``; it is run only once, however often it is imported.
+def _import_source(source: str) -> ModuleType:
+    """Import the file or module ``source``; it is run only once, however often it is imported.
 
     Imports also look beside the file, and in the current directory.  They look there last, so that
     a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
     """
-    path = Path(place).resolve()
+    path = Path(source).resolve()
     # A downloaded run may name Hearsay's code while the current directory is that run's.
-    is_ours = is_own(path) if place.endswith(".py") else place.partition(".")[0] == "hearsay"
+    is_ours = (
+        is_hearsay_file(path) if source.endswith(".py") else source.partition(".")[0] == "hearsay"
+    )
     if not is_ours:
         for folder in map(str, (path.parent, Path.cwd())):
             if folder not in sys.path:
                 sys.path.append(folder)
-    if not place.endswith(".py"):
-        return importlib.import_module(place)
-    name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
+    if not source.endswith(".py"):
+        return importlib.import_module(source)
+    name = path.stem if _can_import_by_stem(path) else f"hearsay_system_{path.stem}"
     for known in (sys.modules.get(name), sys.modules.get("__main__")):
         if known is not None and Path(getattr(known, "__file__", None) or "").resolve() == path:
             return known
@@ -164,7 +166,7 @@ def _imported(place: str) -> ModuleType:
     return module
 
 
-def _is_name_of(path: Path) -> bool:
+def _can_import_by_stem(path: Path) -> bool:
     """Return whether ``path`` can be imported under its stem without shadowing another module."""
     if not path.stem.isidentifier() or path.stem == "__main__":
         return False

@@ -25,8 +25,8 @@ class LoopErrors:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._previous = self._loop.get_exception_handler()
-        self._first: BaseException | None = None
-        self._limit: asyncio.Timeout | None = None
+        self._first_error: BaseException | None = None
+        self._cancel_scope: asyncio.Timeout | None = None
 
     def __enter__(self) -> Self:
         self._loop.set_exception_handler(self._handle)
@@ -34,28 +34,28 @@ class LoopErrors:
 
     def __exit__(self, *_: object) -> None:
         self._loop.set_exception_handler(self._previous)
-        if self._first is not None:
-            raise self._first
+        if self._first_error is not None:
+            raise self._first_error
 
     @asynccontextmanager
-    async def cancelling(self) -> AsyncIterator[None]:
+    async def cancel_on_error(self) -> AsyncIterator[None]:
         """Cancel the body at the first error.  Clean up outside it, where nothing is cancelled."""
         try:
-            async with asyncio.timeout(None) as self._limit:
+            async with asyncio.timeout(None) as self._cancel_scope:
                 yield
         finally:
-            self._limit = None
+            self._cancel_scope = None
 
     def _handle(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        if (error := trouble_in(context)) is None:
+        if (error := fatal_error_in(context)) is None:
             loop.default_exception_handler(context)
-        elif self._first is None:
-            self._first = error
-            if self._limit is not None:
-                self._limit.reschedule(0)
+        elif self._first_error is None:
+            self._first_error = error
+            if self._cancel_scope is not None:
+                self._cancel_scope.reschedule(0)
 
 
-def trouble_in(context: dict[str, Any]) -> BaseException | None:
+def fatal_error_in(context: dict[str, Any]) -> BaseException | None:
     """Return the error that a loop's exception handler is told of, if it must end the run."""
     error: BaseException | None = context.get("exception")
     return None if error is None or _packages_in(error) <= _LIBRARIES else error

@@ -17,13 +17,13 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from hearsay.base.errors import BadInput
 
-Answer = TypeVar("Answer")
-_Works: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
+T = TypeVar("T")
+_JobQueue: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
 
-_LOOKS: Final = 20
+_HANG_SAMPLES: Final = 20
 """A call hangs if it is found running this many times in a row."""
 
-MISTAKES: Final = (
+USER_ERROR_TYPES: Final = (
     TypeError,
     AttributeError,
     NameError,
@@ -47,7 +47,7 @@ _NOT_USER_CODE: Final = (
 )
 """Directories of code that the user did not write, besides every site-packages."""
 
-BUNDLED: Final = Path(__file__).parents[1] / "system_under_test" / "databases"
+BUNDLED_DIR: Final = Path(__file__).parents[1] / "system_under_test" / "databases"
 """The directory of the bundled systems.  Error messages treat its files as user code."""
 
 
@@ -55,33 +55,33 @@ class UserCodeFailed(BadInput):
     """The user's code has a bug that affects the whole run; the message says where and what."""
 
 
-class Raised(Exception):
+class UserException(Exception):
     """Wraps an exception (``__cause__``) from the user's code, and says where it was raised.
 
     Attributes:
-        said: The message without the location: the exception's type and text.
-        is_mistake: True if this is a bug in the user's code, not a failure of the system.
+        message: The message without the location: the exception's type and text.
+        is_user_error: True if this is a bug in the user's code, not a failure of the system.
     """
 
-    def __init__(self, error: BaseException, place: str | None) -> None:
+    def __init__(self, error: BaseException, location: str | None) -> None:
         text = ": ".join(line.strip() for line in str(error).splitlines())
-        self.said: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
-        super().__init__(f"{self.said} ({place})" if place else self.said)
+        self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
+        super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error
         if isinstance(error, Exception):
             # Library errors and decoding errors may come from a bad answer, not from a user's bug.
             is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
-            self.is_mistake = is_plain and isinstance(error, MISTAKES)
+            self.is_user_error = is_plain and isinstance(error, USER_ERROR_TYPES)
         else:
             # By name, because asyncio is slow to import, and checking a file does not need it.
-            self.is_mistake = type(error).__name__ != "CancelledError"
+            self.is_user_error = type(error).__name__ != "CancelledError"
 
 
 @contextmanager
-def blaming(what: str, function: Callable[..., object]) -> Iterator[None]:
+def wrap_user_errors(label: str, function: Callable[..., object]) -> Iterator[None]:
     """Turn whatever the block raises, even ``SystemExit``, into ``UserCodeFailed``.
 
-    The block calls ``function``, and ``what`` names it: "the checker lists_are_sorted". If both
+    The block calls ``function``, and ``label`` names it: "the checker lists_are_sorted". If both
     the function and all code that it ran are Hearsay's, the error is ours, and passes unchanged.
     """
     try:
@@ -89,42 +89,42 @@ def blaming(what: str, function: Callable[..., object]) -> Iterator[None]:
     except (UserCodeFailed, KeyboardInterrupt, MemoryError, GeneratorExit):
         raise
     except BaseException as error:
-        if is_ours(error, function):
+        if is_internal_error(error, function):
             raise
-        raise UserCodeFailed(f"{what} raised {raised_by(error, function)}") from error
+        raise UserCodeFailed(f"{label} raised {wrap_exception(error, function)}") from error
 
 
-def mistake_in(function: Callable[..., object], problem: str) -> UserCodeFailed:
+def user_error_in(function: Callable[..., object], problem: str) -> UserCodeFailed:
     """Return the error for a ``problem`` with what ``function`` returned, naming its line."""
-    place = defined_at(function)
-    return UserCodeFailed(f"{problem} ({place})" if place else problem)
+    location = defined_at(function)
+    return UserCodeFailed(f"{problem} ({location})" if location else problem)
 
 
-def watched(work: Callable[[], Answer], what: str, seconds: float) -> Answer:
-    """Do ``work`` once, as ``WatchedThread.do`` does."""
-    return WatchedThread().do(work, what, seconds)
+def call_with_watchdog(work: Callable[[], T], label: str, seconds: float) -> T:
+    """Do ``work`` once, as ``WatchdogThread.run`` does."""
+    return WatchdogThread().run(work, label, seconds)
 
 
-class WatchedThread:
+class WatchdogThread:
     """A thread for work that calls user code.  It ends when this object is freed."""
 
     def __init__(self) -> None:
         self._thread: threading.Thread | None = None
 
-    def do(self, work: Callable[[], Answer], what: str, seconds: float) -> Answer:
+    def run(self, work: Callable[[], T], label: str, seconds: float) -> T:
         """Do ``work``, which may take long, but give up if one call into user code hangs.
 
         Raises:
-            UserCodeFailed: One call into user code, which ``what`` names, lasted ``seconds``.
+            UserCodeFailed: One call into user code, which ``label`` names, lasted ``seconds``.
             BaseException: Whatever ``work`` raises.
         """
         thread = self._thread
         if thread is None or not thread.is_alive():  # A forked process has no threads.
             thread = self._start()
-        answers: SimpleQueue[tuple[Answer, BaseException | None]] = SimpleQueue()
+        results: SimpleQueue[tuple[T, BaseException | None]] = SimpleQueue()
         try:
-            self._works.put((work, answers))
-            answer, error = _wait_for(answers, thread, what, seconds)
+            self._jobs.put((work, results))
+            result, error = _wait_for(results, thread, label, seconds)
         except BaseException:  # In a notebook, it would spin on for as long as the kernel lives.
             self._thread = None
             ctypes.pythonapi.PyThreadState_SetAsyncExc(
@@ -133,83 +133,81 @@ class WatchedThread:
             raise
         if error is not None:
             raise error
-        return answer
+        return result
 
     def _start(self) -> threading.Thread:
-        self._works: _Works = SimpleQueue()
-        weakref.finalize(self, self._works.put, None)
+        self._jobs: _JobQueue = SimpleQueue()
+        weakref.finalize(self, self._jobs.put, None)
         self._thread = threading.Thread(
-            target=_serve, args=(self._works,), name="user code", daemon=True
+            target=_serve, args=(self._jobs,), name="user code", daemon=True
         )
         self._thread.start()
         return self._thread
 
 
-def _serve(works: _Works) -> None:
+def _serve(jobs: _JobQueue) -> None:
     with suppress(KeyboardInterrupt):  # Its work was given up just as that ended.
-        while (order := works.get()) is not None:
+        while (job := jobs.get()) is not None:
             try:
-                order[1].put((order[0](), None))
+                job[1].put((job[0](), None))
             except BaseException as error:  # noqa: BLE001  The caller's thread raises it again.
-                order[1].put((None, error))
-            del order  # It may refer to the ``WatchedThread``.
+                job[1].put((None, error))
+            del job  # It may refer to the ``WatchdogThread``.
 
 
-def _wait_for(
-    answers: SimpleQueue[Answer], thread: threading.Thread, what: str, seconds: float
-) -> Answer:
-    call, looks = None, 0
-    while looks < _LOOKS:
+def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, seconds: float) -> T:
+    previous, samples = None, 0
+    while samples < _HANG_SAMPLES:
         try:
-            return answers.get(timeout=seconds / _LOOKS)
+            return results.get(timeout=seconds / _HANG_SAMPLES)
         except Empty:
-            now = next((each for each in _stack(thread) if _is_users(each.f_code)), None)
-            call, looks = now, looks + 1 if now is not None and now is call else 0
-    raise UserCodeFailed(f"{what} did not return within {seconds:g} s ({blocked_at(thread)})")
+            frame = next((each for each in _stack(thread) if _is_user_code(each.f_code)), None)
+            previous, samples = frame, samples + 1 if frame is not None and frame is previous else 0
+    raise UserCodeFailed(f"{label} did not return within {seconds:g} s ({blocked_at(thread)})")
 
 
-def in_time(function: Callable[..., Answer], *arguments: object, seconds: float) -> Answer:
+def call_with_timeout(function: Callable[..., T], *arguments: object, seconds: float) -> T:
     """Call ``function`` in a thread of its own and return its answer.
 
     Raises:
-        Raised: The function raised any exception, or did not return within ``seconds``.
+        UserException: The function raised any exception, or did not return within ``seconds``.
     """
-    answers: list[Answer | Raised] = []
+    results: list[T | UserException] = []
 
     def work() -> None:
         try:
-            answers.append(function(*arguments))
+            results.append(function(*arguments))
         except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
-            answers.append(raised_by(error, function))
+            results.append(wrap_exception(error, function))
 
     thread = threading.Thread(target=work, name="user code", daemon=True)
     thread.start()
     thread.join(seconds)
-    if not answers:
-        late = TimeoutError(f"the function did not return within {seconds:g} s")
-        raise Raised(late, blocked_at(thread) or defined_at(function))
-    if isinstance(answers[0], Raised):
-        raise answers[0]
-    return answers[0]
+    if not results:
+        timeout = TimeoutError(f"the function did not return within {seconds:g} s")
+        raise UserException(timeout, blocked_at(thread) or defined_at(function))
+    if isinstance(results[0], UserException):
+        raise results[0]
+    return results[0]
 
 
 def blocked_at(thread: threading.Thread) -> str | None:
     """Return the location of the user code that ``thread`` is executing, or ``None``."""
-    return _innermost((frame.f_code, frame.f_lineno) for frame in _stack(thread))
+    return _innermost_user_frame((frame.f_code, frame.f_lineno) for frame in _stack(thread))
 
 
 def defined_at(function: Callable[..., object]) -> str | None:
     """Return the location where ``function`` is defined, or ``None`` if it is not user code."""
     code = getattr(function, "__code__", None)
-    return None if code is None else _innermost([(code, code.co_firstlineno)])
+    return None if code is None else _innermost_user_frame([(code, code.co_firstlineno)])
 
 
-def raised_by(error: BaseException, function: Callable[..., object]) -> Raised:
+def wrap_exception(error: BaseException, function: Callable[..., object]) -> UserException:
     """Return ``error``, which a call of ``function`` raised, with its place in the user's code."""
-    return Raised(error, _raised_at(error) or defined_at(function))
+    return UserException(error, _raised_at(error) or defined_at(function))
 
 
-def is_ours(error: BaseException, function: Callable[..., object]) -> bool:
+def is_internal_error(error: BaseException, function: Callable[..., object]) -> bool:
     """Return whether ``function``, and all code that it ran to raise ``error``, are Hearsay's."""
     module = str(getattr(function, "__module__", ""))
     return module.startswith("hearsay.") and _raised_at(error) is None
@@ -219,7 +217,7 @@ def _raised_at(error: BaseException) -> str | None:
     if isinstance(error, SyntaxError) and error.filename is not None:
         return f"{error.filename}:{error.lineno}"
     walked = traceback.walk_tb(error.__traceback__)
-    return _innermost((frame.f_code, line) for frame, line in walked)
+    return _innermost_user_frame((frame.f_code, line) for frame, line in walked)
 
 
 def _stack(thread: threading.Thread) -> list[FrameType]:
@@ -232,21 +230,21 @@ def _stack(thread: threading.Thread) -> list[FrameType]:
     return frames[::-1]
 
 
-def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
+def _innermost_user_frame(calls: Iterable[tuple[CodeType, int]]) -> str | None:
     """Return the innermost stack frame in user code as "FILE:LINE, in NAME", or ``None``.
 
     ``calls`` are code objects with line numbers, the outermost first.
     """
-    place = None
+    location = None
     for code, line in calls:
-        if _is_users(code):
-            place = f"{code.co_filename}:{line}, in {code.co_name}"
-    return place
+        if _is_user_code(code):
+            location = f"{code.co_filename}:{line}, in {code.co_name}"
+    return location
 
 
-def _is_users(code: CodeType) -> bool:
+def _is_user_code(code: CodeType) -> bool:
     file = code.co_filename
     is_installed = file.startswith(("<", *_NOT_USER_CODE)) or any(
         folder in file for folder in ("/site-packages/", "/dist-packages/")
     )
-    return not is_installed or Path(file).parent == BUNDLED
+    return not is_installed or Path(file).parent == BUNDLED_DIR

@@ -29,10 +29,10 @@ def mounts_of(process: int | str = "self") -> list[Mount]:
     except FileNotFoundError:
         return []
     rows = (line.split() for line in table.splitlines())
-    return [Mount(row[2].decode(), _unescaped(row[3]), _unescaped(row[4])) for row in rows]
+    return [Mount(row[2].decode(), _unescape(row[3]), _unescape(row[4])) for row in rows]
 
 
-def translated(path: Path, theirs: Sequence[Mount], ours: Sequence[Mount]) -> Path:
+def translate_path(path: Path, theirs: Sequence[Mount], ours: Sequence[Mount]) -> Path:
     """Return our name for what is called ``path`` among the mounts ``theirs``, if we have one."""
     above = (mount for mount in reversed(theirs) if path.is_relative_to(mount.point))
     if (mount := max(above, key=lambda mount: len(mount.point.parts), default=None)) is None:
@@ -43,7 +43,7 @@ def translated(path: Path, theirs: Sequence[Mount], ours: Sequence[Mount]) -> Pa
     return path if path in names or not names else names[0]
 
 
-def mounted_in(directory: Path) -> set[Path]:
+def mount_points_under(directory: Path) -> set[Path]:
     """Return the mount points below ``directory``, as paths that begin with it."""
     real = directory.resolve()
     below = (mount.point for mount in mounts_of() if real in mount.point.parents)
@@ -56,7 +56,7 @@ def walk(directory: Path) -> dict[Path, os.stat_result]:
     Links are listed, and not followed.
     """
     found = {}
-    mounted = mounted_in(directory)
+    mounted = mount_points_under(directory)
     if not directory.is_symlink():
         for parent, folders, files in os.walk(directory):
             folders[:] = (name for name in folders if Path(parent, name) not in mounted)
@@ -67,26 +67,26 @@ def walk(directory: Path) -> dict[Path, os.stat_result]:
     return found
 
 
-def empty(directory: Path, but: Collection[Path] = ()) -> None:
-    """Delete what ``walk`` finds, except ``but``, mount points' parents, and what is protected."""
+def clear_directory(directory: Path, keep: Collection[Path] = ()) -> None:
+    """Delete what ``walk`` finds, except ``keep``, mount points' parents, and what is protected."""
     for path in reversed(walk(directory)):
         with suppress(OSError):
             if path.is_dir() and not path.is_symlink():
                 path.rmdir()
-            elif path not in but:
+            elif path not in keep:
                 path.unlink()
 
 
-def remove(directory: Path) -> None:
-    """Delete as much as ``empty`` does, and then ``directory`` itself if nothing is left."""
-    empty(directory)
+def remove_tree(directory: Path) -> None:
+    """Delete as much as ``clear_directory`` does, and then ``directory`` itself if nothing is left."""
+    clear_directory(directory)
     with suppress(OSError):
         directory.rmdir()
 
 
 def move_into(directory: Path, source: Path) -> None:
-    """Move the contents of ``source`` into a ``directory`` that ``empty`` has emptied."""
-    mounted = mounted_in(directory)
+    """Move the contents of ``source`` into a ``directory`` that ``clear_directory`` has emptied."""
+    mounted = mount_points_under(directory)
     for entry in source.iterdir():
         if not os.path.lexists(target := directory / entry.name):
             entry.rename(target)
@@ -94,5 +94,5 @@ def move_into(directory: Path, source: Path) -> None:
             move_into(target, entry)
 
 
-def _unescaped(field: bytes) -> Path:
+def _unescape(field: bytes) -> Path:
     return Path(os.fsdecode(re.sub(rb"\\(\d{3})", lambda it: bytes([int(it[1], 8)]), field)))

@@ -9,14 +9,14 @@ from pathlib import Path
 from hearsay.base.errors import EnvironmentFailure
 
 
-def cores() -> int:
+def cpu_count() -> int:
     """Return the number of cores that this process may use."""
     if hasattr(os, "sched_getaffinity"):
         return len(os.sched_getaffinity(0))
     return os.cpu_count() or 1
 
 
-def user_cache() -> Path:
+def user_cache_dir() -> Path:
     """Return Hearsay's folder in the user's cache; it may not exist yet."""
     # ``Path.home`` would raise an error for a user without a home.
     return Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "hearsay")  # noqa: PTH111
@@ -33,6 +33,6 @@ def require_linux() -> None:
 
 def idle_seconds() -> float:
     """Return the time for which the cores of this process have been idle, summed.  Needs Linux."""
-    own = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    cpus = {f"cpu{number}" for number in os.sched_getaffinity(0)}
     rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
-    return sum(int(row[4]) for row in rows if row[0] in own) / os.sysconf("SC_CLK_TCK")
+    return sum(int(row[4]) for row in rows if row[0] in cpus) / os.sysconf("SC_CLK_TCK")

@@ -6,7 +6,7 @@ import random
 from hashlib import blake2b
 
 
-def derive(seed: int, *path: str) -> random.Random:
+def derive_rng(seed: int, *path: str) -> random.Random:
     """Return an independent random generator for ``seed``; the strings in ``path`` name it.
 
     Equal arguments give equal streams, in every process and on every machine.

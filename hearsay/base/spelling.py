@@ -15,15 +15,15 @@ def not_one_of(name: str, known: Iterable[str]) -> str:
     """Return the whole message for a ``name`` that is not ``known``."""
     names = tuple(known)
     if did_you_mean(name, names):
-        return f"{name!r} is unknown; {choose_from(name, names)}"
+        return f"{name!r} is unknown; {suggest_choices(name, names)}"
     return f"{name!r} is not one of {', '.join(names)}"
 
 
-def choose_from(name: str, known: Iterable[str]) -> str:
+def suggest_choices(name: str, known: Iterable[str]) -> str:
     """Return the advice that follows "unknown field; " or the like."""
     names = tuple(known)
-    question = did_you_mean(name, names)
-    return f"{question and f'{question} If not, '}choose one of {', '.join(names)}"
+    suggestion = did_you_mean(name, names)
+    return f"{suggestion and f'{suggestion} If not, '}choose one of {', '.join(names)}"
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
@@ -32,8 +32,8 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     A name is close if it is spelled similarly, has the same letters, or has a word that begins with
     ``name``: "edn" finds "jepsen-edn".
     """
-    typed, stem = _plain(name), name.rstrip(digits)  # n10 is no misspelling of n1.
-    names = {_plain(each): each for each in known if each.rstrip(digits) != stem}
+    typed, stem = _normalize(name), name.rstrip(digits)  # n10 is no misspelling of n1.
+    names = {_normalize(each): each for each in known if each.rstrip(digits) != stem}
     close = get_close_matches(typed, names, n=1, cutoff=_SIMILARITY_MIN)
     close += [each for each in names if sorted(each) == sorted(typed)]
     longer = (each for each in names if len(typed) > 2 and f"-{typed}" in f"-{each}")
@@ -41,6 +41,6 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     return f"did you mean {names[close[0]]}?" if close else ""
 
 
-def _plain(name: str) -> str:
+def _normalize(name: str) -> str:
     """Drop what tells no names apart: case, the dashes of a flag, underscores for dashes."""
     return name[:100].lower().replace("_", "-").lstrip("-")

@@ -7,26 +7,26 @@ from collections.abc import Coroutine, Iterable
 from typing import Any
 
 
-def in_background(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-    """Run ``work`` as a task; if it raises, the event loop's exception handler gets the error.
+def spawn(coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    """Run ``coroutine`` as a task; if it raises, the event loop's exception handler gets the error.
 
     Left to itself, asyncio reports the error only when nobody refers to the task any more.
     """
-    task = asyncio.get_running_loop().create_task(work)
+    task = asyncio.get_running_loop().create_task(coroutine)
     task.add_done_callback(lambda ended: ended.cancelled() or ended.result())
     return task
 
 
-async def all_of(works: Iterable[Coroutine[Any, Any, object]]) -> None:
+async def wait_all(coroutines: Iterable[Coroutine[Any, Any, object]]) -> None:
     """Run the coroutines concurrently until all have ended; then raise the first error, if any."""
-    for result in await asyncio.gather(*works, return_exceptions=True):
+    for result in await asyncio.gather(*coroutines, return_exceptions=True):
         if isinstance(result, BaseException):
             raise result
 
 
-async def first_of(*works: Coroutine[Any, Any, object]) -> object:
+async def wait_first(*coroutines: Coroutine[Any, Any, object]) -> object:
     """Return the result of the coroutine that ends first, or raise its error; cancel the others."""
-    tasks = [asyncio.create_task(work) for work in works]
+    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return next(task for task in tasks if task.done()).result()

@@ -15,10 +15,10 @@ class RunClock:
     """The clock for journal timestamps: monotonic nanoseconds since this object was created."""
 
     def __init__(self) -> None:
-        self.began_at = time.monotonic_ns()
+        self.origin_ns = time.monotonic_ns()
 
     def now(self) -> Nanos:
-        return Nanos(time.monotonic_ns() - self.began_at)
+        return Nanos(time.monotonic_ns() - self.origin_ns)
 
 
 def monotonic_ns() -> int:
@@ -26,11 +26,11 @@ def monotonic_ns() -> int:
     return time.monotonic_ns()
 
 
-def origin_ns(clock: int) -> int:
-    """Return how far the kernel's clock no. ``clock`` is ahead of the monotonic one; 0 if none."""
+def clock_offset_ns(clock_id: int) -> int:
+    """Return how far the kernel's clock no. ``clock_id`` is ahead of the monotonic one; 0 if none."""
     try:
         # A delay between the two readings makes the difference smaller.
-        return max(time.clock_gettime_ns(clock) - time.monotonic_ns() for _ in range(5))
+        return max(time.clock_gettime_ns(clock_id) - time.monotonic_ns() for _ in range(5))
     except OSError:
         return 0
 
@@ -51,11 +51,11 @@ def monotonic_seconds() -> float:
 class _Stopwatch:
     """The monotonic time in nanoseconds, less the time in ``deadlines_suspended``."""
 
-    lost = 0
-    stopped_at: int | None = None
+    suspended_ns = 0
+    stopped_at_ns: int | None = None
 
-    def read(self) -> int:
-        return self.stopped_at or time.monotonic_ns() - self.lost
+    def now_ns(self) -> int:
+        return self.stopped_at_ns or time.monotonic_ns() - self.suspended_ns
 
 
 _STOPWATCH = _Stopwatch()
@@ -63,8 +63,8 @@ _STOPWATCH = _Stopwatch()
 
 def deadline_after(seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether ``seconds`` have passed since this call."""
-    end = _STOPWATCH.read() + int(seconds * 1e9)
-    return lambda: _STOPWATCH.read() >= end
+    end_ns = _STOPWATCH.now_ns() + int(seconds * 1e9)
+    return lambda: _STOPWATCH.now_ns() >= end_ns
 
 
 @contextmanager
@@ -73,14 +73,14 @@ def deadlines_suspended() -> Iterator[None]:
 
     Contexts may be nested, but only one thread at a time may be in one.
     """
-    outer = _STOPWATCH.stopped_at
-    now = _STOPWATCH.read()
-    _STOPWATCH.stopped_at = now
+    outer = _STOPWATCH.stopped_at_ns
+    now = _STOPWATCH.now_ns()
+    _STOPWATCH.stopped_at_ns = now
     try:
         yield
     finally:
-        _STOPWATCH.lost = time.monotonic_ns() - now
-        _STOPWATCH.stopped_at = outer
+        _STOPWATCH.suspended_ns = time.monotonic_ns() - now
+        _STOPWATCH.stopped_at_ns = outer
 
 
 def cpu_seconds() -> float:
@@ -88,13 +88,13 @@ def cpu_seconds() -> float:
     return time.process_time()
 
 
-def spent_after(seconds: float) -> Callable[[], bool]:
+def cpu_deadline_after(seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether this process has used ``seconds`` of processor time.
 
     The count begins with this call.
     """
-    end = cpu_seconds() + seconds
-    return lambda: cpu_seconds() >= end
+    end_s = cpu_seconds() + seconds
+    return lambda: cpu_seconds() >= end_s
 
 
 def loop_deadline(seconds: float) -> Callable[[], bool]:
@@ -102,8 +102,8 @@ def loop_deadline(seconds: float) -> Callable[[], bool]:
     import asyncio  # noqa: PLC0415  As in ``pause``.
 
     now = asyncio.get_running_loop().time
-    end = now() + seconds
-    return lambda: now() >= end
+    end_s = now() + seconds
+    return lambda: now() >= end_s
 
 
 async def pause(seconds: float) -> None:

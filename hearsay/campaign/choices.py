@@ -18,31 +18,31 @@ from hearsay.campaign.sampling import (
     FAULTS,
     KEYS,
     LONG_TIMEOUT_MS,
-    MACHINE,
+    MACHINE_PREFIX,
     NO_FAULTS,
     NODES,
     RATE,
-    SETTING,
+    SETTING_PREFIX,
     TIMEOUT,
     WORKLOAD,
     Choices,
-    Value,
-    typed_options,
+    OptionValue,
+    to_raw_options,
 )
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics import AVAILABILITY
-from hearsay.judging.asked import Unpromised
+from hearsay.judging.asked import InapplicableGuarantee
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.damage import is_damage
-from hearsay.nemesis.faults.disk import TearLog
-from hearsay.nemesis.faults.network import FlappingPrimary, Partition
-from hearsay.nemesis.kinds import faults_of, names_in, why_unknown, with_variants
+from hearsay.nemesis.faults.disk import CrashTorn
+from hearsay.nemesis.faults.network import FlappingPartition, Partition
+from hearsay.nemesis.kinds import faults_of, names_in, unknown_kind_message, with_variants
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
 from hearsay.planning.resolve import require_environment, resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options, settings_in
+from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import stock_name, workload_of, workloads_of
 from hearsay.system_under_test.definition import variants_of, with_settings
@@ -51,18 +51,26 @@ from hearsay.system_under_test.system import System, knows_leader, overrides
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import options_of
 
-_RATES: Final = ("100", "400", "30", "1500")
-_TIMINGS: Final = {
+_RATES_HZ: Final = ("100", "400", "30", "1500")
+_MACHINE_TIMINGS: Final = {
     "call-ns": (DEFAULT, "500", "6000"),
     "sync-us": (DEFAULT, "10000", "100"),
     "stall-every": (DEFAULT, "2000", "200"),
 }
 """What only a deterministic run can vary; see ``MachineSettings``."""
-_ALL_COMMANDS: Final = ("register", "append", "queue", "counter", "set", "list", "log")
+_BUILT_IN_FIRST_WORKLOADS: Final = ("register", "append", "queue", "counter", "set", "list", "log")
 """These workloads come first for the built-in cluster: together, they use all of its commands."""
-_IMPATIENT: Final = frozenset({AVAILABILITY, "unanswered"})
+_TIMEOUT_SENSITIVE_OPTIONS: Final = frozenset({AVAILABILITY, "unanswered"})
 """With these options of a workload, a call that times out counts against the system."""
-_STICKY: Final = ("sequential", "session", "causal", "monotonic", "pram", "read-your", "writes-")
+_STICKY_GUARANTEES: Final = (
+    "sequential",
+    "session",
+    "causal",
+    "monotonic",
+    "pram",
+    "read-your",
+    "writes-",
+)
 """Guarantees with such a name hold only for a client that stays with its node."""
 
 
@@ -89,80 +97,88 @@ def choices_for(fixed: Mapping[str, Any], pool: Sequence[str] = ()) -> Choices:
     Raises:
         BadInput: No run can have these options, or any fault of the pool.
     """
-    return _Survey(fixed, pool).choices()
+    return _ChoicesBuilder(fixed, pool).choices()
 
 
-class _Survey:
+class _ChoicesBuilder:
     """Asks which values the options of a run may have, without making one."""
 
     def __init__(self, fixed: Mapping[str, Any], pool: Sequence[str]) -> None:
         self._fixed = dict(fixed)
-        self._pool = pool
+        self._fault_pool = pool
         self._system, self._options = self._prepare()
-        self._left_out: dict[str, list[str]] = defaultdict(list)
+        self._excluded: dict[str, list[str]] = defaultdict(list)
 
     def choices(self) -> Choices:
         values = {
-            WORKLOAD: self._possible(WORKLOAD, listed := self._workloads()),
-            NODES: self._possible(NODES, self._sizes()),
+            WORKLOAD: self._supported_values(WORKLOAD, listed := self._workloads()),
+            NODES: self._supported_values(NODES, self._cluster_sizes()),
             **self._variants(),
-            **self._of_clients(),
-            **self._of_machine(),
+            **self._client_choices(),
+            **self._machine_choices(),
         }
         workloads = values[WORKLOAD] or listed
         kinds: dict[str, tuple[str, ...]] = {}
         conflicts = list(self._conflicts_of_variants(values, workloads))
         if not self._fixed.keys() & {FAULTS, "schedule"}:
-            kinds = self._kinds(values, conflicts)
+            kinds = self._fault_kinds(values, conflicts)
             # A pool's runs name variants, so the summary must not miss their kinds.
             variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
-            values[FAULTS] = variants if self._pool else (NO_FAULTS, *kinds)
+            values[FAULTS] = variants if self._fault_pool else (NO_FAULTS, *kinds)
             values[AT_ONCE] = ("1", "2", "3") if kinds else ()
         if "schedule" not in self._fixed and (kinds or self._options.faults):
             some = {FAULTS: next(iter(kinds))} if kinds else {}
-            values[AT_EVENTS] = () if self._obstacle({**some, AT_EVENTS: "yes"}) else ("no", "yes")
+            values[AT_EVENTS] = (
+                () if self._unsupported_reason({**some, AT_EVENTS: "yes"}) else ("no", "yes")
+            )
         return Choices(
             fixed=self._fixed,
-            values={name: some for name, some in values.items() if some and self._is_open(name)},
+            values={name: some for name, some in values.items() if some and self._may_vary(name)},
             kinds=kinds,
-            has_pool=bool(self._pool),
+            has_pool=bool(self._fault_pool),
             conflicts=tuple(conflicts),
             contended=tuple(filter(self._has_many_keys, workloads)),
             shares_nodes=overrides(self._system, "address"),
-            left_out={why: tuple(names) for why, names in self._left_out.items()},
+            left_out={reason: tuple(names) for reason, names in self._excluded.items()},
         )
 
     def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
-        calm = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
-        typed = typed_options(self._fixed, {**calm, **(sampled or {})})
-        given = read_options(with_defaults(typed))
-        return prepare_task(Task(number=0, live=True, seed=0, given=given))
+        no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
+        raw_options = to_raw_options(self._fixed, {**no_faults, **(sampled or {})})
+        given = parse_options(with_defaults(raw_options))
+        return prepare_task(Task(number=0, live=True, seed=0, given_options=given))
 
-    def _obstacle(self, sampled: Mapping[str, str]) -> str | None:
+    def _unsupported_reason(self, sampled: Mapping[str, str]) -> str | None:
         try:
             self._prepare(sampled)
-        except Unpromised as error:
+        except InapplicableGuarantee as error:
             return error.reason  # Workloads with the same reason are listed together.
         except BadInput as error:
             return str(error)
         return None
 
-    def _is_open(self, name: str) -> bool:
+    def _may_vary(self, name: str) -> bool:
         """Return whether the user has left the option or setting ``name`` to the campaign."""
-        if name.startswith(SETTING):
-            given = {SETTING + it.replace("-", "_") for it in settings_in(self._fixed)}
+        if name.startswith(SETTING_PREFIX):
+            given = {
+                SETTING_PREFIX + it.replace("-", "_") for it in parse_system_settings(self._fixed)
+            }
             # These two settings of the built-in cluster can be given in another way, too.
-            given |= {SETTING + "reads"} if "reads" in self._fixed else set()
-            given |= {SETTING + "retries"} if "retries" in self._options.workload_options else set()
+            given |= {SETTING_PREFIX + "reads"} if "reads" in self._fixed else set()
+            given |= (
+                {SETTING_PREFIX + "retries"}
+                if "retries" in self._options.workload_options
+                else set()
+            )
             return name.replace("-", "_") not in given
         return name not in self._fixed and name not in self._options.workload_options
 
-    def _possible(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
+    def _supported_values(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
         possible = []
-        if self._is_open(name):
+        if self._may_vary(name):
             for value in dict.fromkeys(values):
-                if why := self._obstacle({name: value}):
-                    self._left_out[why].append(f"{name} {value}")
+                if reason := self._unsupported_reason({name: value}):
+                    self._excluded[reason].append(f"{name} {value}")
                 else:
                     possible.append(value)
         return tuple(possible)
@@ -172,18 +188,18 @@ class _Survey:
         listed = list(workloads_of(self._system))
         entry = SYSTEMS.get(self._options.system)
         if self._options.system == BUILT_IN:
-            listed = [*_ALL_COMMANDS, *STEP_WORKLOADS, *WORKLOADS]
+            listed = [*_BUILT_IN_FIRST_WORKLOADS, *STEP_WORKLOADS, *WORKLOADS]
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:
             return [first]
         if not listed or (entry is not None and entry.has_one_workload):
-            why = "name one with --workload" if listed else "System.workloads lists none"
-            self._left_out[why] = ["other workloads"]
+            reason = "name one with --workload" if listed else "System.workloads lists none"
+            self._excluded[reason] = ["other workloads"]
             return [first]
         return [first, *(name for name in listed if name != stock_name(first))]
 
-    def _sizes(self) -> list[str]:
+    def _cluster_sizes(self) -> list[str]:
         sizes = (self._options.nodes, *self._system.campaign.nodes)
         is_fixed = self._system.roles or overrides(self._system, "address")
         return [] if is_fixed else [str(size) for size in sizes]
@@ -191,51 +207,55 @@ class _Survey:
     def _variants(self) -> dict[str, tuple[str, ...]]:
         """Return the values of each setting that may vary, the default among them."""
         defaults = {it.attribute: it for it in options_of(self._system, System)}
-        found = {}
+        variants = {}
         for name, texts in variants_of(self._system).items():
             option = defaults[name.replace("-", "_")]
             default = getattr(self._system, option.attribute)
             others = [text for text in texts if option.parse(text) != default]
-            others = [text for text in others if self._bears_fixed_faults(SETTING + name, text)]
-            if others and self._is_open(SETTING + name):
-                found[SETTING + name] = (others[0], DEFAULT, *others[1:])
-        return found
+            others = [
+                text for text in others if self._tolerates_fixed_faults(SETTING_PREFIX + name, text)
+            ]
+            if others and self._may_vary(SETTING_PREFIX + name):
+                variants[SETTING_PREFIX + name] = (others[0], DEFAULT, *others[1:])
+        return variants
 
-    def _bears_fixed_faults(self, name: str, text: str) -> bool:
+    def _tolerates_fixed_faults(self, name: str, text: str) -> bool:
         """Return whether a variant tolerates the user's faults as well as the system itself."""
-        variant, usual = self._variant(name, text).campaign, self._system.campaign
+        variant, baseline = self._variant(name, text).campaign, self._system.campaign
         kinds = (it for kind in self._options.faults for it in with_variants(kind))
-        return all(variant.allows(kind) or not usual.allows(kind) for kind in kinds)
+        return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
 
-    def _of_clients(self) -> dict[str, tuple[str, ...]]:
-        usual = self._options.operation_timeout_ms
+    def _client_choices(self) -> dict[str, tuple[str, ...]]:
+        default_ms = self._options.operation_timeout_ms
         entry = SYSTEMS.get(self._options.system)
         # With less time than its own default, a slow system would seem to hang.
-        timeouts = [max(usual, LONG_TIMEOUT_MS), usual]
-        if self._pool:  # Its runs are dense, and the next fault waits for calls that hang.
-            timeouts = [usual, 2 * usual]
-        if _IMPATIENT & self._options.workload_options.keys():
-            timeouts = [usual]
-        contacts = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
+        timeouts_ms = [max(default_ms, LONG_TIMEOUT_MS), default_ms]
+        if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
+            timeouts_ms = [default_ms, 2 * default_ms]
+        if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
+            timeouts_ms = [default_ms]
+        routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
         guarantee = self._options.consistency_model or self._system.promises
-        if any(word in guarantee for word in _STICKY):
-            self._left_out[f"{guarantee} holds only at one node"].append("roaming clients")
-            contacts = []
+        if any(word in guarantee for word in _STICKY_GUARANTEES):
+            self._excluded[f"{guarantee} holds only at one node"].append("roaming clients")
+            routings = []
         return {
-            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts)),
+            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
             # Such programs are exercises, not databases; a flood would only starve them.
-            RATE: _RATES[:1] if entry is not None and entry.has_one_workload else _RATES,
-            CLIENTS: tuple(contacts),
+            RATE: _RATES_HZ[:1] if entry is not None and entry.has_one_workload else _RATES_HZ,
+            CLIENTS: tuple(routings),
         }
 
-    def _of_machine(self) -> dict[str, tuple[str, ...]]:
+    def _machine_choices(self) -> dict[str, tuple[str, ...]]:
         given = {name.replace("_", "-") for name in self._options.machine}
-        timings = _TIMINGS if self._options.deterministic else {}
-        return {MACHINE + name: texts for name, texts in timings.items() if name not in given}
+        timings = _MACHINE_TIMINGS if self._options.deterministic else {}
+        return {
+            MACHINE_PREFIX + name: texts for name, texts in timings.items() if name not in given
+        }
 
     def _has_many_keys(self, workload: str) -> bool:
-        typed = typed_options(self._fixed, {WORKLOAD: workload})
-        options = RunOptions(seed=0, **read_options(with_defaults(typed)))
+        raw_options = to_raw_options(self._fixed, {WORKLOAD: workload})
+        options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
         if KEYS in options.workload_options:  # The user or the system has a reason.
             return False
         keys = getattr(workload_of(options), KEYS.replace("-", "_"), 0)
@@ -243,54 +263,58 @@ class _Survey:
 
     def _conflicts_of_variants(
         self, values: Mapping[str, tuple[str, ...]], workloads: Iterable[str]
-    ) -> Iterator[tuple[Value, Value]]:
+    ) -> Iterator[tuple[OptionValue, OptionValue]]:
         """Yield the workloads that a variant rules out, by changing the system's guarantee."""
-        usual = self._system
-        for name, text in _settings_in(values):
+        baseline = self._system
+        for name, text in _non_default_settings(values):
             system = self._variant(name, text)
-            if (system.promises, system.workloads) != (usual.promises, usual.workloads):
+            if (system.promises, system.workloads) != (baseline.promises, baseline.workloads):
                 for workload in workloads:
-                    if self._obstacle({name: text, WORKLOAD: workload}):
+                    if self._unsupported_reason({name: text, WORKLOAD: workload}):
                         yield (name, text), (WORKLOAD, workload)
 
     def _variant(self, name: str, text: str) -> System:
-        return with_settings(self._system, {name.removeprefix(SETTING): text})
+        return with_settings(self._system, {name.removeprefix(SETTING_PREFIX): text})
 
-    def _kinds(
-        self, values: Mapping[str, tuple[str, ...]], conflicts: list[tuple[Value, Value]]
+    def _fault_kinds(
+        self,
+        values: Mapping[str, tuple[str, ...]],
+        conflicts: list[tuple[OptionValue, OptionValue]],
     ) -> dict[str, tuple[str, ...]]:
         """Return the possible kinds of faults; add the sizes and variants that rule one out."""
         sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
         largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
-        tolerated = partial(_tolerated, self._candidates())
-        usual, reasons = tolerated(self._system, largest)
-        if self._pool and not usual:
+        tolerated = partial(_tolerated_faults, self._candidates())
+        baseline, reasons = tolerated(self._system, largest)
+        if self._fault_pool and not baseline:
             raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
         by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}
-        for value in _settings_in(values):
+        for value in _non_default_settings(values):
             if _fault_traits(variant := self._variant(*value)) != _fault_traits(self._system):
                 by_value[value] = tolerated(variant, largest)[0]
         conflicts += [
             (value, (FAULTS, kind))
             for value, kinds in by_value.items()
-            for kind in usual
+            for kind in baseline
             if kind not in kinds
         ]
-        for kind, why in reasons.items():
-            self._left_out[why].append(kind)
-        return usual
+        for kind, reason in reasons.items():
+            self._excluded[reason].append(kind)
+        return baseline
 
     def _candidates(self) -> list[str]:
         """Return the kinds and variants among which runs choose, if the system supports them."""
         catalogue = catalogue_of(self._system)
-        for kind in self._pool:
+        for kind in self._fault_pool:
             if kind not in catalogue.kinds:
-                raise BadOption("--fault_pool", why_unknown(kind, catalogue.kinds))
-        return [it for kind in self._pool for it in with_variants(kind)] or catalogue.distinct()
+                raise BadOption("--fault_pool", unknown_kind_message(kind, catalogue.kinds))
+        return [
+            it for kind in self._fault_pool for it in with_variants(kind)
+        ] or catalogue.distinct_kinds()
 
 
-def _settings_in(values: Mapping[str, tuple[str, ...]]) -> list[Value]:
-    names = (name for name in values if name.startswith(SETTING))
+def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionValue]:
+    names = (name for name in values if name.startswith(SETTING_PREFIX))
     return [(name, text) for name in names for text in values[name] if text != DEFAULT]
 
 
@@ -301,7 +325,7 @@ def _fault_traits(system: System) -> tuple[object, ...]:
     return allowed, system.files, system.messages, system.network, system.roles
 
 
-def _tolerated(
+def _tolerated_faults(
     candidates: Iterable[str], system: System, options: RunOptions
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
     """Return the journal names of each possible kind of fault, and why not for each other."""
@@ -312,15 +336,15 @@ def _tolerated(
     reasons = {}
     for kind in candidates:
         if kind not in supported:
-            reasons[kind] = catalogue.why_not(kind, nodes)
-        elif why := _beyond_guarantee(kind, system, options, catalogue):
-            reasons[kind] = why
+            reasons[kind] = catalogue.explain_unsupported(kind, nodes)
+        elif reason := _why_not_tolerated(kind, system, options, catalogue):
+            reasons[kind] = reason
         else:
             kinds[kind] = names_in(supported[kind])
     return kinds, reasons
 
 
-def _beyond_guarantee(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
+def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name = type(system).__name__
     nodes = node_names(options)
@@ -328,11 +352,11 @@ def _beyond_guarantee(kind: str, system: System, options: RunOptions, catalogue:
     if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"
     for fault in faults:
-        tears = isinstance(fault, TearLog) and not system.files.tolerated
+        tears = isinstance(fault, CrashTorn) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
             return "only with Files(tolerates_damage=...)"
         if is_damage(fault) and len(nodes) < 3:
             return "no majority would keep its data"
-        if isinstance(fault, Partition | FlappingPrimary) and not catalogue.is_routine(fault):
+        if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
             return f"the nodes of {name} may reach each other past the proxies"
     return ""

@@ -11,20 +11,20 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.base.mistakes import Raised, in_time
+from hearsay.base.mistakes import UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
 from hearsay.report.wording import shorten
-from hearsay.runs.parsing import settings_in
+from hearsay.runs.parsing import parse_system_settings
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 
 # Find out which code a campaign tests: the user's commit, and the versions of their systems.
 
-_ANSWER_MAX_S: Final = 20.0
+_VERSION_TIMEOUT_S: Final = 20.0
 _VERSION_CHARACTERS_MAX: Final = 120
 
 
-class Subject(Struct, frozen=True, kw_only=True):
+class CodeUnderTest(Struct, frozen=True, kw_only=True):
     """The code that a campaign tests.  A campaign is resumed only if this is unchanged.
 
     Attributes:
@@ -41,45 +41,46 @@ class Subject(Struct, frozen=True, kw_only=True):
     versions: dict[str, str] = {}
 
 
-def subject_of(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Subject:
+def code_under_test(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> CodeUnderTest:
     """Return the subject of the campaign in ``file``, whose runs have these typed options.
 
     The repository is the first that holds a system's file, ``file``, or the current directory.
     """
-    said: dict[str, dict[str, None]] = {}
+    reported: dict[str, dict[str, None]] = {}
     for name, settings in dict.fromkeys(
-        (typed.get("system", BUILT_IN), tuple(settings_in(typed).items())) for typed in runs
+        (raw_options.get("system", BUILT_IN), tuple(parse_system_settings(raw_options).items()))
+        for raw_options in runs
     ):
-        said.setdefault(name, {})[_version_of(name, dict(settings))] = None
+        reported.setdefault(name, {})[_version_of(name, dict(settings))] = None
     versions = {
-        name: text for name, some in said.items() if (text := ", ".join(filter(None, some)))
+        name: text for name, texts in reported.items() if (text := ", ".join(filter(None, texts)))
     }
-    named = [*(Path(name.split(":")[0]) for name in said), *([] if file is None else [file])]
-    files = [path.resolve() for path in named if path.is_file()]
+    paths = [*(Path(name.split(":")[0]) for name in reported), *([] if file is None else [file])]
+    files = [path.resolve() for path in paths if path.is_file()]
     for folder in (*(path.parent for path in files), None):
         if not (top := _git(folder, "rev-parse", "--show-toplevel")):
             continue
-        own = [str(path) for path in files if path.is_relative_to(top)]
+        repo_files = [str(path) for path in files if path.is_relative_to(top)]
         changes = _git(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
         # Other files that git does not track, such as the run store, are no change.
-        changes += _git(folder, "ls-files", "--others", "--", *own) if own else ""
+        changes += _git(folder, "ls-files", "--others", "--", *repo_files) if repo_files else ""
         head = _git(folder, "rev-parse", "--verify", "--short=12", "HEAD")
-        return Subject(
+        return CodeUnderTest(
             commit=head + ("+" if changes else "") if head else None,
             changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
             repository=top,
             versions=versions,
         )
-    return Subject(versions=versions)
+    return CodeUnderTest(versions=versions)
 
 
 def _version_of(name: str, settings: Mapping[str, str]) -> str:
     system = with_settings(load_system(name), settings)
     try:
-        said = str(in_time(system.describe_version, seconds=_ANSWER_MAX_S))
-    except Raised as error:  # If the server is missing, the first run will say so.
-        said = f"unknown: {error}"
-    return shorten(said.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
+        version = str(call_with_timeout(system.describe_version, seconds=_VERSION_TIMEOUT_S))
+    except UserException as error:  # If the server is missing, the first run will say so.
+        version = f"unknown: {error}"
+    return shorten(version.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
 
 
 def _git(folder: Path | None, *arguments: str) -> str:
@@ -89,7 +90,7 @@ def _git(folder: Path | None, *arguments: str) -> str:
     trust = () if folder is None else ("-C", str(folder), "-c", "safe.directory=*")
     command = ["git", "--no-optional-locks", *trust, *arguments]
     try:
-        done = subprocess.run(command, capture_output=True, check=True)  # noqa: S603  A fixed program.
+        process = subprocess.run(command, capture_output=True, check=True)  # noqa: S603  A fixed program.
     except (OSError, subprocess.CalledProcessError):
         return ""
-    return os.fsdecode(done.stdout).strip()
+    return os.fsdecode(process.stdout).strip()

@@ -7,18 +7,18 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from hearsay.campaign.records import (
-    Findings,
-    Ran,
+    CampaignResults,
+    TaskResult,
 )
 from hearsay.campaign.sampling import FAULTS, NO_FAULTS, WORKLOAD, Choices, pairs_in
-from hearsay.campaign.starts import Starts
+from hearsay.campaign.starts import StartupTracker
 from hearsay.campaign.task import Task
 from hearsay.checker.outages import Impact
-from hearsay.nemesis.kinds import is_usual, without_variant
+from hearsay.nemesis.kinds import is_default_variant, without_variant
 
 
-def _impact(runs: Iterable[Ran]) -> Impact:
-    return sum((ran.impact for ran in runs if ran.impact is not None), Impact())
+def impact_summary(runs: Iterable[TaskResult]) -> Impact:
+    return sum((result.impact for result in runs if result.impact is not None), Impact())
 
 
 class Coverage(Struct, frozen=True, kw_only=True):
@@ -41,7 +41,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
 
 
 def coverage_of(
-    all_choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
+    all_choices: Sequence[Choices], tasks: Sequence[Task], findings: CampaignResults
 ) -> Iterator[Coverage]:
     """Yield the coverage of each system among a campaign's ``Choices``."""
     by_system: dict[str | None, dict[int, Choices]] = {}
@@ -51,61 +51,73 @@ def coverage_of(
 
 
 def _coverage(
-    numbered: Mapping[int, Choices], tasks: Sequence[Task], findings: Findings
+    numbered: Mapping[int, Choices], tasks: Sequence[Task], findings: CampaignResults
 ) -> Coverage:
-    starts = Starts(tasks, findings)
-    every = list(numbered.values())
-    runs = [(tasks[ran.task], ran) for ran in findings.ran.values()]
-    own = [(it, task, ran) for n, it in numbered.items() for task, ran in runs if task.choices == n]
-    impact = _impact(ran for _, _, ran in own)
-    seen = {it for choices, task, ran in own if ran.is_judged for it in _tried(choices, task, ran)}
+    startup = StartupTracker(tasks, findings)
+    all_choices = list(numbered.values())
+    runs = [(tasks[result.task], result) for result in findings.by_task.values()]
+    system_runs = [
+        (it, task, result)
+        for n, it in numbered.items()
+        for task, result in runs
+        if task.choices_index == n
+    ]
+    impact = impact_summary(result for _, _, result in system_runs)
+    seen = {
+        it
+        for choices, task, result in system_runs
+        if result.is_conclusive
+        for it in _covered_values(choices, task, result)
+    }
     seen -= {
         (FAULTS, kind)
-        for choices in every
+        for choices in all_choices
         for kind, names in choices.kinds.items()
-        if impact.deposing.intersection(names) and impact.failed_over.isdisjoint(names)
+        if impact.attempt_kinds.intersection(names) and impact.failed_over.isdisjoint(names)
     }
-    dropped = {value: ran.cause for it in numbered for value, ran in starts.dropped(it) if value}
+    dropped = {
+        value: result.cause for it in numbered for value, result in startup.dropped(it) if value
+    }
     values = dict.fromkeys(
-        (name, text) for it in every for name, texts in it.values.items() for text in texts
+        (name, text) for it in all_choices for name, texts in it.values.items() for text in texts
     )
     reached: dict[str, tuple[str, ...]] = {}
     not_reached: dict[str, tuple[str, ...]] = {}
     for name, text in (value for value in values if value not in dropped):
         listed = reached if (name, text) in seen else not_reached
-        typed = name.replace("_", "-")
-        listed[typed] = (*listed.get(typed, ()), text)
-    first = every[0]
+        option = name.replace("_", "-")
+        listed[option] = (*listed.get(option, ()), text)
+    first = all_choices[0]
     return Coverage(
         fixed=" ".join(
-            f"{name}={_spelled(value)}"
+            f"{name}={_format_value(value)}"
             for name, value in first.fixed.items()
-            if all(it.fixed.get(name) == value for it in every)
+            if all(it.fixed.get(name) == value for it in all_choices)
         ),
         reached=reached,
         not_reached=not_reached,
         left_out={
-            why: never
-            for choices in every
-            for why, names in choices.left_out.items()
+            reason: never
+            for choices in all_choices
+            for reason, names in choices.left_out.items()
             if (never := tuple(it for it in names if (FAULTS, it) not in values))
         },
-        dropped={"=".join(value): why for value, why in dropped.items()},
+        dropped={"=".join(value): reason for value, reason in dropped.items()},
     )
 
 
-def _tried(choices: Choices, task: Task, ran: Ran) -> Iterator[tuple[str, str]]:
+def _covered_values(choices: Choices, task: Task, result: TaskResult) -> Iterator[tuple[str, str]]:
     yield from ((name, text) for name, text in task.sampled.items() if name != FAULTS)
     if WORKLOAD in choices.fixed:  # Another matrix may have it among its choices.
         yield WORKLOAD, choices.fixed[WORKLOAD]
     named = task.sampled[FAULTS].split(",") if FAULTS in task.sampled else []
-    usual = (it for it in choices.kinds if without_variant(it) in named and is_usual(it))
+    usual = (it for it in choices.kinds if without_variant(it) in named and is_default_variant(it))
     for kind in (*named, *usual):
-        if kind == NO_FAULTS or not frozenset(ran.effective).isdisjoint(choices.kinds[kind]):
+        if kind == NO_FAULTS or not frozenset(result.effective).isdisjoint(choices.kinds[kind]):
             yield FAULTS, kind
-            if is_usual(kind):
+            if is_default_variant(kind):
                 yield FAULTS, without_variant(kind)
 
 
-def _spelled(value: object) -> str:
+def _format_value(value: object) -> str:
     return ",".join(pairs_in(value)) if isinstance(value, list | dict) else str(value)

@@ -24,13 +24,13 @@ from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.campaign.jobs import Item, Watch, WorkerSettings
+from hearsay.campaign.jobs import CanaryJob, Job, WorkerSettings
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import failure_record, perform, require_store
+from hearsay.campaign.work import failure_record, require_store, run_job
 from hearsay.system_under_test.processes.own import die_with_parent
 
-CONNECT_SECONDS: Final = 20
-_PATIENCE_S: Final = 0.25
+CONNECT_TIMEOUT_S: Final = 20
+_POLL_INTERVAL_S: Final = 0.25
 
 
 class DaskWorkers:
@@ -40,19 +40,23 @@ class DaskWorkers:
     """
 
     def __init__(
-        self, place: WorkerSettings, scheduler: str | None, jobs: int, meanwhile: Callable[[], None]
+        self,
+        settings: WorkerSettings,
+        scheduler: str | None,
+        jobs: int,
+        on_tick: Callable[[], None],
     ) -> None:
         """Connect to a scheduler, or start a cluster.
 
         Args:
             scheduler: "tcp://host:port"; ``None`` starts a cluster of ``jobs`` processes here.
-            meanwhile: Called several times a second while items are performed.
+            on_tick: Called several times a second while items are performed.
 
         Raises:
             EnvironmentFailure: There is no scheduler, or it has no workers.
         """
-        self._place = place
-        self._meanwhile = meanwhile
+        self._settings = settings
+        self._on_tick = on_tick
         self._cluster: Any = None
         try:
             if scheduler is None:
@@ -62,10 +66,10 @@ class DaskWorkers:
                     host="127.0.0.1",
                     dashboard_address=None,
                 )
-            self._client = Client(self._cluster or scheduler, timeout=CONNECT_SECONDS)
-            self._client.wait_for_workers(1, timeout=CONNECT_SECONDS)
+            self._client = Client(self._cluster or scheduler, timeout=CONNECT_TIMEOUT_S)
+            self._client.wait_for_workers(1, timeout=CONNECT_TIMEOUT_S)
         except (OSError, TimeoutError, ValueError) as error:
-            self._end_cluster()
+            self._close_cluster()
             problem = "cannot start a Dask cluster on this machine"
             if scheduler is not None:
                 problem = f"cannot use the Dask scheduler at {scheduler}"
@@ -76,14 +80,14 @@ class DaskWorkers:
 
     def __exit__(self, *_: object) -> None:
         self._client.close()
-        self._end_cluster()
+        self._close_cluster()
 
     @property
     def count(self) -> int:
         threads: dict[str, int] = self._client.nthreads()
         return max(1, sum(threads.values()))
 
-    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
+    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
         """Run the work items on the Dask workers, and yield (item, result) as each one finishes.
 
         Raises:
@@ -91,24 +95,26 @@ class DaskWorkers:
                 the run store is missing on its machine.
         """
         waiting = iter(items)
-        handed = dict[Any, Item]()
-        self._hand_out(waiting, handed)
-        while handed:
+        in_flight = dict[Any, Job]()
+        self._submit(waiting, in_flight)
+        while in_flight:
             with suppress(TimeoutError):
-                wait(list(handed), timeout=_PATIENCE_S, return_when="FIRST_COMPLETED")
-            for future in [one for one in handed if one.done()]:
-                item = handed.pop(future)
-                yield item, self._record(item, future)
-            self._hand_out(waiting, handed)
-            self._meanwhile()
+                wait(list(in_flight), timeout=_POLL_INTERVAL_S, return_when="FIRST_COMPLETED")
+            for future in [one for one in in_flight if one.done()]:
+                job = in_flight.pop(future)
+                yield job, self._result_of(job, future)
+            self._submit(waiting, in_flight)
+            self._on_tick()
 
-    def _hand_out(self, waiting: Iterator[Item], handed: dict[Any, Item]) -> None:
+    def _submit(self, waiting: Iterator[Job], in_flight: dict[Any, Job]) -> None:
         # No item is queued: whether it fits the time limit is decided when it is taken.
-        for item in islice(waiting, max(0, self.count - len(handed))):
+        for job in islice(waiting, max(0, self.count - len(in_flight))):
             # ``pure=True`` would make Dask answer a repeated item from its cache.
-            handed[self._client.submit(perform_apart, self._place, item, pure=False)] = item
+            in_flight[
+                self._client.submit(run_job_in_subprocess, self._settings, job, pure=False)
+            ] = job
 
-    def _record(self, item: Item, future: Any) -> Record:
+    def _result_of(self, job: Job, future: Any) -> Record:
         if future.cancelled():
             raise EnvironmentFailure("the connection to the Dask scheduler was lost")
         match future.exception():
@@ -117,50 +123,50 @@ class DaskWorkers:
                 return record
             case KilledWorker() as lost:
                 # Dask tried the item on several workers, and each of them died.
-                return failure_record(item, str(lost), 0.0)
+                return failure_record(job, str(lost), 0.0)
             case error:
                 raise error
 
-    def _end_cluster(self) -> None:
+    def _close_cluster(self) -> None:
         if self._cluster is not None:
             self._cluster.close()
 
 
-def perform_apart(place: WorkerSettings, item: Item) -> Record:
-    """Do what ``perform`` does; for a live run in a new process, within ``task_seconds``."""
-    if isinstance(item, Watch) or not item.task.live:
-        return perform(place, item)
-    require_store(place)
-    seconds = place.budget.task_seconds
+def run_job_in_subprocess(settings: WorkerSettings, job: Job) -> Record:
+    """Do what ``run_job`` does; for a live run in a new process, within ``task_seconds``."""
+    if isinstance(job, CanaryJob) or not job.task.live:
+        return run_job(settings, job)
+    require_store(settings)
+    seconds = settings.budget.task_seconds
     try:
-        done = subprocess.run(  # noqa: S603  A fixed command.
+        process = subprocess.run(  # noqa: S603  A fixed command.
             # Without -P, a user's redis.py in that folder would hide the package.
             [sys.executable, "-P", "-m", __name__, str(os.getpid())],
-            input=pickle.dumps((place, item)),
+            input=pickle.dumps((settings, job)),
             stdout=subprocess.PIPE,
-            cwd=place.folder,
+            cwd=settings.folder,
             timeout=seconds,
             check=True,
         )
     except subprocess.TimeoutExpired:
-        return failure_record(item, f"worker killed after {seconds:g} s", seconds)
+        return failure_record(job, f"worker killed after {seconds:g} s", seconds)
     except subprocess.CalledProcessError as error:
-        return failure_record(item, f"worker died (status {error.returncode}); see its log", 0.0)
+        return failure_record(job, f"worker died (status {error.returncode}); see its log", 0.0)
     except OSError as error:
         raise EnvironmentFailure(
-            f"{place.folder}: a worker cannot enter the directory in which the campaign began"
+            f"{settings.folder}: a worker cannot enter the directory in which the campaign began"
             f" ({error.strerror}); on every machine it must have the same path"
         ) from error
-    record: Record = msgspec.json.decode(done.stdout, type=Record)
+    record: Record = msgspec.json.decode(process.stdout, type=Record)
     return record
 
 
 def _main() -> None:
     die_with_parent(int(sys.argv[1]))
-    with os.fdopen(os.dup(1), "wb") as answer:
+    with os.fdopen(os.dup(1), "wb") as output:
         os.dup2(2, 1)  # The user's code may print.
-        place, item = pickle.load(sys.stdin.buffer)  # noqa: S301  The parent wrote it.
-        answer.write(msgspec.json.encode(perform(place, item)))
+        settings, job = pickle.load(sys.stdin.buffer)  # noqa: S301  The parent wrote it.
+        output.write(msgspec.json.encode(run_job(settings, job)))
 
 
 if __name__ == "__main__":

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from hearsay.campaign.records import Findings, Ran, RanAgain, Shrunk
+from hearsay.campaign.records import CampaignResults, RerunResult, ShrinkJobResult, TaskResult
 from hearsay.campaign.task import Task
-from hearsay.histories.cluster.log_lines import without_numbers
+from hearsay.histories.cluster.log_lines import normalize_line
 
 
 @dataclass(slots=True, kw_only=True)
@@ -21,82 +21,89 @@ class Group:
     """
 
     signature: str
-    members: list[Ran] = field(default_factory=list)
-    shrunk: Shrunk | None = None
-    again: list[RanAgain] = field(default_factory=list)
+    members: list[TaskResult] = field(default_factory=list)
+    shrunk: ShrinkJobResult | None = None
+    reruns: list[RerunResult] = field(default_factory=list)
 
     @property
-    def first(self) -> Ran:
+    def first(self) -> TaskResult:
         return self.members[0]
 
     @property
-    def shape(self) -> tuple[str, ...] | None:
+    def fault_kinds(self) -> tuple[str, ...] | None:
         """Return the kinds of faults that the shrunk run has, or ``None`` if there is none."""
         return None if self.shrunk is None or self.shrunk.problem else self.shrunk.shape
 
     @property
-    def proven(self) -> bool:
+    def is_violation(self) -> bool:
         """Return whether a violation was proven; otherwise the runs were only inconclusive."""
         return self.first.verdict == "invalid"
 
     @property
-    def failed_again(self) -> int:
+    def rerun_failures(self) -> int:
         """Return how many of the repeated runs failed in the same way."""
-        return sum(self.signature in one.found for one in self.again)
+        return sum(self.signature in one.found for one in self.reruns)
 
 
-def group_findings(findings: Findings) -> list[Group]:
+def group_findings(findings: CampaignResults) -> list[Group]:
     """Group all failed runs: proven violations first, then shrunk ones, then the largest groups."""
     groups: dict[str, Group] = {}
-    failures = [ran for ran in findings.ran.values() if ran.has_failed]
-    for failure in sorted(failures, key=lambda ran: _best_first(ran, findings)):
+    failures = [result for result in findings.by_task.values() if result.has_failed]
+    for failure in sorted(failures, key=lambda result: _shrink_priority(result, findings)):
         signature = signature_of(failure)
         new = Group(signature=signature, shrunk=findings.shrunk.get(failure.task))
         group = groups.setdefault(signature, new)
         group.members.append(failure)
-        group.again += findings.again.get(failure.task, [])
+        group.reruns += findings.reruns.get(failure.task, [])
     return sorted(
         groups.values(),
-        key=lambda it: (not it.proven, it.shape is None, -len(it.members), it.signature),
+        key=lambda it: (
+            not it.is_violation,
+            it.fault_kinds is None,
+            -len(it.members),
+            it.signature,
+        ),
     )
 
 
-def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
+def pending_shrinks(groups: Iterable[Group], groups_max: int) -> list[TaskResult]:
     """Return the failed runs to shrink next: one of each group, until ``groups_max`` are shrunk."""
-    proven = [group for group in groups if group.proven]
+    proven = [group for group in groups if group.is_violation]
     waiting = [group.first for group in proven if group.shrunk is None]
     return waiting[: max(groups_max - (len(proven) - len(waiting)), 0)]
 
 
-def to_run_again(
+def pending_reruns(
     groups: Iterable[Group], tasks: Mapping[int, Task], reruns: int
-) -> list[tuple[Ran, int]]:
+) -> list[tuple[TaskResult, int]]:
     """Return the repetitions of failed runs that have yet to be made, as (run, attempt number).
 
     In each group of similar failures, only the first live run is repeated, ``reruns`` times. A
     simulated or deterministic run would give the same result.
     """
-    chosen: list[tuple[Ran, int]] = []
+    chosen: list[tuple[TaskResult, int]] = []
     for group in groups:
-        made = {(one.task, one.attempt) for one in group.again}
-        live = [ran for ran in group.members if tasks[ran.task].live and group.proven]
+        completed = {(one.task, one.attempt) for one in group.reruns}
+        live = [
+            result for result in group.members if tasks[result.task].live and group.is_violation
+        ]
         chosen += [
-            (ran, attempt)
-            for ran in live[:1]
-            if not tasks[ran.task].is_deterministic
+            (result, attempt)
+            for result in live[:1]
+            if not tasks[result.task].is_deterministic
             for attempt in range(1, reruns + 1)
-            if (ran.task, attempt) not in made and len(made) < reruns
+            if (result.task, attempt) not in completed and len(completed) < reruns
         ]
     return chosen
 
 
-def signature_of(failure: Ran) -> str:
+def signature_of(failure: TaskResult) -> str:
     """Return the signature of the group to which a failed run belongs."""
     if failure.found:
         return failure.found[0]
-    return f"{failure.verdict}: {without_numbers(failure.cause)}"
+    return f"{failure.verdict}: {normalize_line(failure.cause)}"
 
 
-def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:
+def _shrink_priority(failure: TaskResult, findings: CampaignResults) -> tuple[bool, int, int]:
     """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
     return failure.task not in findings.shrunk, len(failure.faults), failure.task

@@ -50,41 +50,41 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
     folder: str = "."
 
 
-class Run(Struct, frozen=True, kw_only=True, tag=True):
+class RunJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: make and judge the run that ``task`` describes.
 
-    ``seconds`` is the time that the campaign has left, or ``None`` if it has no limit.
+    ``seconds_left`` is the time that the campaign has left, or ``None`` if it has no limit.
     """
 
     task: Task
-    seconds: float | None = None
+    seconds_left: float | None = None
 
 
-class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
+class RerunJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: repeat a failed run, to see whether it fails again."""
 
     task: Task
     attempt: int
 
 
-class Shrink(Struct, frozen=True, kw_only=True, tag=True):
+class ShrinkJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: shrink a failed run, keeping its ``signature``.
 
-    ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
+    ``run`` is the name of the failed run in the store.  ``seconds_left`` is the time that the campaign
     has left, or ``None`` if it has no limit.  ``jobs`` is the number of live trials at a time.
     """
 
     task: Task
     signature: str
     run: str
-    seconds: float | None = None
+    seconds_left: float | None = None
     jobs: int = 1
 
 
-class Watch(Struct, frozen=True, kw_only=True, tag=True):
+class CanaryJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: run the canary (a known bug) until a checker notices it."""
 
     bug: str
 
 
-Item: TypeAlias = Run | RunAgain | Shrink | Watch
+Job: TypeAlias = RunJob | RerunJob | ShrinkJob | CanaryJob

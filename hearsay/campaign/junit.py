@@ -8,41 +8,49 @@ from typing import Final
 from xml.etree import ElementTree as ET
 
 from hearsay.campaign import wording
-from hearsay.campaign.records import CODES, KNOWN, Findings, Ran
+from hearsay.campaign.records import EXIT_CODES, KNOWN, CampaignResults, TaskResult
 from hearsay.campaign.summary import Summary
 from hearsay.campaign.task import Task
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 
-# XML cannot express most control characters, so all texts pass through ``visible``.
+# XML cannot express most control characters, so all texts pass through ``printable``.
 _TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "error"}
 
 
-def junit(summary: Summary, tasks: Sequence[Task], findings: Findings) -> bytes:
+def junit(summary: Summary, tasks: Sequence[Task], findings: CampaignResults) -> bytes:
     """Return the results of a campaign as the contents of a JUnit file.
 
     Runs without a verdict are errors, so that nobody mistakes them for passed tests. Known
     failures, runs in which no fault took effect, and tolerated inconclusive runs count as
     skipped.
     """
-    cases = [_case(summary, it, ran) for it in tasks if (ran := findings.ran.get(it.number))]
+    cases = [
+        _test_case(summary, it, result)
+        for it in tasks
+        if (result := findings.by_task.get(it.number))
+    ]
     # Otherwise a campaign that made too few runs, or missed its canary, would look green.
-    if summary.exit_code and not any(ran.verdict in _TAGS for ran in findings.ran.values()):
-        cases.append(_error(f"{wording.headline(summary)} {wording.ending(summary)}"))
-    return _file(summary.campaign, cases, wording.versions(summary), wording.warnings(summary))
+    if summary.exit_code and not any(
+        result.verdict in _TAGS for result in findings.by_task.values()
+    ):
+        cases.append(
+            _error_case(f"{wording.headline(summary)} {wording.describe_end_reason(summary)}")
+        )
+    return _junit_xml(summary.campaign, cases, wording.versions(summary), wording.warnings(summary))
 
 
 def junit_of_error(problem: str) -> bytes:
     """Return a JUnit file with one error: the ``problem`` that kept a campaign from running."""
-    return _file("campaign", [_error(problem)], {})
+    return _junit_xml("campaign", [_error_case(problem)], {})
 
 
-def _error(problem: str) -> ET.Element:
+def _error_case(problem: str) -> ET.Element:
     case = ET.Element("testcase", classname="campaign", name="the campaign has a verdict", time="0")
-    ET.SubElement(case, "error", message=visible(problem))
+    ET.SubElement(case, "error", message=printable(problem))
     return case
 
 
-def _file(
+def _junit_xml(
     campaign: str,
     cases: Sequence[ET.Element],
     versions: Mapping[str, str],
@@ -62,37 +70,37 @@ def _file(
     )
     properties = ET.SubElement(suite, "properties")
     for name, value in versions.items():
-        ET.SubElement(properties, "property", name=visible(name), value=visible(value))
+        ET.SubElement(properties, "property", name=printable(name), value=printable(value))
     suite.extend(cases)
     if warnings:
-        ET.SubElement(suite, "system-err").text = "\n".join(map(visible, warnings))
+        ET.SubElement(suite, "system-err").text = "\n".join(map(printable, warnings))
     ET.indent(root)
     written: bytes = ET.tostring(root, encoding="utf-8", xml_declaration=True)
     return written + b"\n"
 
 
-def _case(summary: Summary, task: Task, ran: Ran) -> ET.Element:
-    world = "live" if task.live else "simulated"
+def _test_case(summary: Summary, task: Task, result: TaskResult) -> ET.Element:
+    mode = "live" if task.live else "simulated"
     case = ET.Element(
         "testcase",
-        classname=f"{world}.{task.given.get('workload', 'any')}",
-        name=visible(task.title),
-        time=f"{ran.seconds:.3f}",
+        classname=f"{mode}.{task.given_options.get('workload', 'any')}",
+        name=printable(task.title),
+        time=f"{result.seconds:.3f}",
     )
-    if ran.verdict == KNOWN:
-        known = (summary.known[number] for number in ran.known)
-        said = "; ".join(
-            f"known failure ({wording.known_failure(one)}): {one.reason}" for one in known
+    if result.verdict == KNOWN:
+        known = (summary.known[number] for number in result.known)
+        message = "; ".join(
+            f"known failure ({wording.describe_known(one)}): {one.reason}" for one in known
         )
-        ET.SubElement(case, "skipped", message=visible(said))
-    elif ran.verdict not in CODES:
-        kept = f" (run: {ran.run})" if ran.run else ""
-        ET.SubElement(case, "skipped", message=visible(ran.sentence + kept))
-    elif ran.verdict in _TAGS:
-        kind = visible(ran.found[0] if ran.found else ran.verdict)
-        said = visible(ran.sentence)
-        problem = ET.SubElement(case, _TAGS[ran.verdict], type=kind, message=said)
-        run = ran.run or "not kept"
-        lines = (said, *ran.evidence, f"run: {run}", f"repeat: {task.command()}")
-        problem.text = "\n".join(map(visible, lines))
+        ET.SubElement(case, "skipped", message=printable(message))
+    elif result.verdict not in EXIT_CODES:
+        kept = f" (run: {result.run})" if result.run else ""
+        ET.SubElement(case, "skipped", message=printable(result.sentence + kept))
+    elif result.verdict in _TAGS:
+        kind = printable(result.found[0] if result.found else result.verdict)
+        message = printable(result.sentence)
+        problem = ET.SubElement(case, _TAGS[result.verdict], type=kind, message=message)
+        run = result.run or "not kept"
+        lines = (message, *result.evidence, f"run: {run}", f"repeat: {task.command()}")
+        problem.text = "\n".join(map(printable, lines))
     return case

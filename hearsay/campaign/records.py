@@ -23,8 +23,8 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_json, replace_file, writing
-from hearsay.campaign.code_under_test import Subject
+from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.known import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
@@ -48,7 +48,7 @@ KNOWN: Final = "known"
 """The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""
 
 
-class Ran(Struct, frozen=True, kw_only=True, tag=True):
+class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     """The result of a task.
 
     Attributes:
@@ -102,11 +102,11 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         return self.verdict not in {"valid", KNOWN, NO_EFFECT}
 
     @property
-    def is_judged(self) -> bool:
+    def is_conclusive(self) -> bool:
         return self.verdict in {"valid", "invalid", KNOWN}
 
 
-class RanAgain(Struct, frozen=True, kw_only=True, tag=True):
+class RerunResult(Struct, frozen=True, kw_only=True, tag="RanAgain"):
     """The result of repeating a campaign's failed run; ``attempt`` counts from 1."""
 
     task: int
@@ -121,7 +121,7 @@ class RanAgain(Struct, frozen=True, kw_only=True, tag=True):
         return "ran again", self.task, self.attempt
 
 
-class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
+class ShrinkJobResult(Struct, frozen=True, kw_only=True, tag="Shrunk"):
     """The result of shrinking a task that failed.
 
     Attributes:
@@ -146,7 +146,7 @@ class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
         return "shrunk", self.task, 0
 
 
-class Canary(Struct, frozen=True, kw_only=True, tag=True):
+class CanaryResult(Struct, frozen=True, kw_only=True, tag="Canary"):
     """The result of running nodes with a known bug, to prove that the checkers notice it.
 
     ``seed`` is the seed of the run that caught the bug, or ``None`` if no run did.
@@ -163,9 +163,9 @@ class Canary(Struct, frozen=True, kw_only=True, tag=True):
         return "canary", 0, 0
 
 
-Record: TypeAlias = Ran | RanAgain | Shrunk | Canary
+Record: TypeAlias = TaskResult | RerunResult | ShrinkJobResult | CanaryResult
 
-CODES: Final = {
+EXIT_CODES: Final = {
     "valid": ExitCode.VALID,
     "invalid": ExitCode.INVALID,
     "inconclusive": ExitCode.INCONCLUSIVE,
@@ -191,53 +191,53 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     commit: str | None
     choices: tuple[Choices, ...] = ()
     known: tuple[KnownFailure, ...] = ()
-    subject: Subject = Subject()
+    subject: CodeUnderTest = CodeUnderTest()
 
 
 @dataclass(slots=True)
-class Findings:
+class CampaignResults:
     """A campaign's records, keyed by task number; of duplicate records, only the first is kept."""
 
-    ran: dict[int, Ran] = field(default_factory=dict)
-    again: dict[int, list[RanAgain]] = field(default_factory=dict)
-    shrunk: dict[int, Shrunk] = field(default_factory=dict)
-    canary: Canary | None = None
-    _known: set[tuple[str, int, int]] = field(default_factory=set)
+    by_task: dict[int, TaskResult] = field(default_factory=dict)
+    reruns: dict[int, list[RerunResult]] = field(default_factory=dict)
+    shrunk: dict[int, ShrinkJobResult] = field(default_factory=dict)
+    canary: CanaryResult | None = None
+    _seen_keys: set[tuple[str, int, int]] = field(default_factory=set)
 
     def add(self, record: Record) -> bool:
         """Add a job's result unless that job already has one; return whether it was added."""
-        if record.key in self._known:
+        if record.key in self._seen_keys:
             return False
-        self._known.add(record.key)
+        self._seen_keys.add(record.key)
         match record:
-            case Ran():
-                self.ran[record.task] = record
-            case RanAgain():
-                self.again.setdefault(record.task, []).append(record)
-            case Shrunk():
+            case TaskResult():
+                self.by_task[record.task] = record
+            case RerunResult():
+                self.reruns.setdefault(record.task, []).append(record)
+            case ShrinkJobResult():
                 self.shrunk[record.task] = record
-            case Canary():
+            case CanaryResult():
                 self.canary = record
             case _:
                 assert_never(record)
         return True
 
     @property
-    def runs(self) -> frozenset[str]:
+    def run_names(self) -> frozenset[str]:
         """Return the names of all runs that the records refer to."""
-        named = [one.run for one in self.ran.values()]
-        named += [one.logs for one in self.ran.values()]
-        named += [one.run for attempts in self.again.values() for one in attempts]
-        named += [one.run for one in self.shrunk.values()]
-        return frozenset(filter(None, named))
+        names = [one.run for one in self.by_task.values()]
+        names += [one.logs for one in self.by_task.values()]
+        names += [one.run for attempts in self.reruns.values() for one in attempts]
+        names += [one.run for one in self.shrunk.values()]
+        return frozenset(filter(None, names))
 
     @property
     def seconds(self) -> float:
         """Return the seconds spent so far on runs, repetitions, shrinking and the canary."""
         canary = [] if self.canary is None else [self.canary.seconds]
-        again = (one.seconds for attempts in self.again.values() for one in attempts)
-        ran = (one.seconds for one in self.ran.values())
-        return sum((*ran, *again, *(one.seconds for one in self.shrunk.values()), *canary))
+        reruns = (one.seconds for attempts in self.reruns.values() for one in attempts)
+        runs = (one.seconds for one in self.by_task.values())
+        return sum((*runs, *reruns, *(one.seconds for one in self.shrunk.values()), *canary))
 
 
 class CampaignDirectory:
@@ -247,20 +247,20 @@ class CampaignDirectory:
         """Lock the existing directory ``path``.
 
         Raises:
-            InUse: Another process conducts this campaign.
+            CampaignLocked: Another process conducts this campaign.
             EnvironmentFailure: The directory cannot be opened.
         """
         self.path = path
         try:
-            self._lock = os.open(path, os.O_RDONLY)
+            self._lock_fd = os.open(path, os.O_RDONLY)
         except OSError as error:
             raise EnvironmentFailure(f"{path}: {error.strerror}") from error
         try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
-            os.close(self._lock)
-            raise InUse(f"{path}: another process is running this campaign") from error
-        self._records: int | None = None
+            os.close(self._lock_fd)
+            raise CampaignLocked(f"{path}: another process is running this campaign") from error
+        self._records_fd: int | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -269,9 +269,9 @@ class CampaignDirectory:
         self.close()
 
     def close(self) -> None:
-        if self._records is not None:
-            os.close(self._records)
-        os.close(self._lock)
+        if self._records_fd is not None:
+            os.close(self._records_fd)
+        os.close(self._lock_fd)
 
     @property
     def name(self) -> str:
@@ -306,7 +306,7 @@ class CampaignDirectory:
     def tests(self) -> Path:
         return self.path / "tests"
 
-    def read_findings(self) -> Findings:
+    def read_findings(self) -> CampaignResults:
         """Read all records.  If a crash left the last line incomplete, remove it from the file.
 
         Raises:
@@ -316,16 +316,16 @@ class CampaignDirectory:
             raise BadInput(
                 f"{self.records}: is a link; leave out --resume to start the campaign anew"
             )
-        findings = Findings()
+        findings = CampaignResults()
         try:
             data = self.records.read_bytes()
         except FileNotFoundError:
             return findings
-        whole = data.rfind(b"\n") + 1
-        if whole < len(data):
-            os.truncate(self.records, whole)
+        complete_bytes = data.rfind(b"\n") + 1
+        if complete_bytes < len(data):
+            os.truncate(self.records, complete_bytes)
         decoder = msgspec.json.Decoder(Record)
-        for number, line in enumerate(data[:whole].splitlines(), start=1):
+        for number, line in enumerate(data[:complete_bytes].splitlines(), start=1):
             try:
                 findings.add(decoder.decode(line))
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -335,22 +335,22 @@ class CampaignDirectory:
     def append(self, record: Record) -> None:
         """Write a record and sync it to disk; raise ``EnvironmentFailure`` if that fails."""
         line = msgspec.json.encode(record) + b"\n"
-        with writing(self.records):
-            if self._records is None:
+        with wrap_os_errors(self.records):
+            if self._records_fd is None:
                 flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT
-                self._records = os.open(self.records, flags, 0o644)
-            written = os.write(self._records, line)
+                self._records_fd = os.open(self.records, flags, 0o644)
+            written = os.write(self._records_fd, line)
             if written < len(line):
                 raise EnvironmentFailure(f"{self.records}: the disk is full")
-            os.fsync(self._records)
+            os.fsync(self._records_fd)
 
     def write(self, path: Path, data: bytes) -> None:
         """Write a file atomically; raise ``EnvironmentFailure`` if that fails."""
-        with writing(path):
-            replace_file(path, data)
+        with wrap_os_errors(path):
+            write_atomically(path, data)
 
 
-class InUse(EnvironmentFailure):
+class CampaignLocked(EnvironmentFailure):
     """Another process has the campaign open."""
 
 
@@ -359,6 +359,6 @@ def read_campaign(path: Path) -> CampaignRecord:
     return read_json(path / "campaign.json", CampaignRecord, SCHEMA_VERSION)
 
 
-def undone(tasks: Iterable[Task], findings: Findings) -> list[Task]:
+def pending_tasks(tasks: Iterable[Task], findings: CampaignResults) -> list[Task]:
     """Return the planned runs that have no result yet, in the order given."""
-    return [task for task in tasks if task.number not in findings.ran]
+    return [task for task in tasks if task.number not in findings.by_task]

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import writing
+from hearsay.base.files import wrap_os_errors
 from hearsay.campaign.groups import Group
 from hearsay.campaign.records import CampaignDirectory
 from hearsay.library.shrink import portable_test
@@ -25,21 +25,21 @@ def write_tests(
         The path of each test relative to ``store``, by the number of its group's first task.
     """
     written = {}
-    for group in (group for group in groups if group.proven):
+    for group in (group for group in groups if group.is_violation):
         words = re.findall("[a-z0-9]+", group.signature.lower().partition(": ")[2])
         # The start time keeps the tests of different campaigns apart.
         unique = f"{directory.path.name.replace('-', '_').lower()}_{group.first.task}"
         stem = f"test_{'_'.join(words)[:60]}_{unique}"
         with suppress(BadInput, OSError):  # The run may have been pruned since.
-            for name, text in _files(store, group, stem, repository).items():
-                with writing(directory.tests):
+            for name, text in _test_files(store, group, stem, repository).items():
+                with wrap_os_errors(directory.tests):
                     directory.tests.mkdir(exist_ok=True)
                 directory.write(directory.tests / name, text.encode())
                 written[group.first.task] = str((directory.tests / f"{stem}.py").relative_to(store))
     return written
 
 
-def _files(store: Path, group: Group, stem: str, repository: str) -> dict[str, str]:
+def _test_files(store: Path, group: Group, stem: str, repository: str) -> dict[str, str]:
     shrunk = group.shrunk if group.shrunk is not None and group.shrunk.run else None
     run = RunDirectory(store / (shrunk or group.first).run)
     if run.shrunk.exists():  # The simulator's test reads its steps from a file beside it.
@@ -51,8 +51,8 @@ def _files(store: Path, group: Group, stem: str, repository: str) -> dict[str, s
     if run.read_record().is_simulated:
         return {}
     if shrunk is None:
-        failures, trials = 1 + group.failed_again, 1 + len(group.again)
+        failures, trials = 1 + group.rerun_failures, 1 + len(group.reruns)
     else:
         failures, trials = shrunk.failures, shrunk.trials
-    tally = TrialCounts(failures=failures, passes=trials - failures)
-    return {f"{stem}.py": portable_test(run, group.signature, tally, Path(repository).resolve())}
+    counts = TrialCounts(failures=failures, passes=trials - failures)
+    return {f"{stem}.py": portable_test(run, group.signature, counts, Path(repository).resolve())}

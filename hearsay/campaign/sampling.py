@@ -21,11 +21,11 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import MS
-from hearsay.nemesis.kinds import FAULT_KINDS, is_usual, variants_of, without_variant
+from hearsay.nemesis.kinds import FAULT_KINDS, is_default_variant, variants_of, without_variant
 from hearsay.nemesis.plan import Pace
 from hearsay.planning.faults import FAULT_MARGIN_S, read_fault_time
 
-Value: TypeAlias = tuple[str, str]
+OptionValue: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""
 
 WORKLOAD = "workload"
@@ -38,9 +38,9 @@ AT_ONCE = "at_once"
 AT_EVENTS = "at_events"
 CLIENTS = "clients"
 KEYS = "keys-active"
-SETTING: Final = "set "
+SETTING_PREFIX: Final = "set "
 """The prefix of the names that stand for settings of the system."""
-MACHINE: Final = "machine "
+MACHINE_PREFIX: Final = "machine "
 """The same for settings of a deterministic run's machine."""
 DEFAULT: Final = "(default)"
 """The value of a setting that is left as it is."""
@@ -48,7 +48,7 @@ NO_FAULTS: Final = "none"
 LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
-_TIMES_S: Final = (18, 18, 26, 18, 26, 45)
+_RUN_DURATIONS_S: Final = (18, 18, 26, 18, 26, 45)
 """The lengths of a theme's runs, in turn; ``sizing`` lengthens them for a slow system."""
 
 
@@ -74,117 +74,123 @@ class Choices(Struct, frozen=True, kw_only=True):
     values: dict[str, tuple[str, ...]]
     kinds: dict[str, tuple[str, ...]]
     has_pool: bool = False
-    conflicts: tuple[tuple[Value, Value], ...] = ()
+    conflicts: tuple[tuple[OptionValue, OptionValue], ...] = ()
     contended: tuple[str, ...] = ()
     shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
 
 
 @dataclass(frozen=True, slots=True)
-class _Theme:
+class _FaultMix:
     """A mix of faults.
 
     Attributes:
         weight: Its share of the runs.
         kinds: Those of them that the system supports are injected.
-        own, others: The number of its own kinds, and of any kinds, that are added: the least tried.
+        custom_count, extra: The number of its own kinds, and of any kinds, that are added: the least tried.
         is_single: True if it has nothing but the least tried variant.  One fault then hits the
             same node again and again.
         always: Values that all its runs have; the other values of these options vary.
-        at_first: Values that its first run has, and then every other one.
+        preferred: Values that its first run has, and then every other one.
     """
 
     weight: float
     kinds: tuple[str, ...] = ()
-    own: int = 0
-    others: int = 0
+    custom_count: int = 0
+    extra: int = 0
     is_single: bool = False
     always: Mapping[str, str] = field(default_factory=dict)
-    at_first: Mapping[str, str] = field(default_factory=dict)
+    preferred: Mapping[str, str] = field(default_factory=dict)
 
 
-_PLAIN: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
-_DENSE: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
+_SERIAL: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
+_OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
-_PATIENT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
-_ALONE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
-_CALM: Final = _Theme(6, always=_PLAIN, at_first={CLIENTS: "roaming", RATE: "400"})
-_THEMES: Final = (
-    _Theme(9, ("partition",), always=_PLAIN, at_first=_PATIENT),
-    _Theme(7, ("power",), always=_PLAIN, at_first=_ALONE),
-    _CALM,
-    _Theme(5.8, ("kill:all",), always=_PLAIN),
-    _Theme(5.6, ("partition", "kill", "pause"), always=_DENSE),
-    _Theme(5.4, ("kill",), always=_AT_EVENTS),
-    _Theme(5.2, ("crash",), always=_PLAIN, at_first=_ALONE),
-    _Theme(5.1, ("clock:skew", "clock"), always=_PLAIN),
-    _Theme(5, ("partition", "kill"), own=2, always=_DENSE),
-    _Theme(4.8, ("partition", "partition:flapping"), always=_DENSE, at_first=_PATIENT),
-    _Theme(4.6, others=3, at_first=_DENSE),
-    _Theme(4.4, others=2),
-    _Theme(4, ("connections:split", "connections:cut"), always=_PLAIN),
-    _Theme(3.5, ("pause",), always=_PLAIN, at_first=_PATIENT),
-    _Theme(3.2, ("kill:restart", "kill:loop", "kill:all"), always=_AT_EVENTS),
-    _Theme(3, ("power", "kill"), at_first={**_DENSE, **_ALONE}),
-    _Theme(2.8, ("membership", "membership:storm", "partition"), at_first=_DENSE),
-    _Theme(2.5, others=1, always=_PLAIN),
+_LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
+_SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
+_FAULT_FREE: Final = _FaultMix(6, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"})
+_FAULT_MIXES: Final = (
+    _FaultMix(9, ("partition",), always=_SERIAL, preferred=_LONG_TIMEOUT),
+    _FaultMix(7, ("power",), always=_SERIAL, preferred=_SINGLE_NODE),
+    _FAULT_FREE,
+    _FaultMix(5.8, ("kill:all",), always=_SERIAL),
+    _FaultMix(5.6, ("partition", "kill", "pause"), always=_OVERLAPPING),
+    _FaultMix(5.4, ("kill",), always=_AT_EVENTS),
+    _FaultMix(5.2, ("crash",), always=_SERIAL, preferred=_SINGLE_NODE),
+    _FaultMix(5.1, ("clock:skew", "clock"), always=_SERIAL),
+    _FaultMix(5, ("partition", "kill"), custom_count=2, always=_OVERLAPPING),
+    _FaultMix(
+        4.8, ("partition", "partition:flapping"), always=_OVERLAPPING, preferred=_LONG_TIMEOUT
+    ),
+    _FaultMix(4.6, extra=3, preferred=_OVERLAPPING),
+    _FaultMix(4.4, extra=2),
+    _FaultMix(4, ("connections:split", "connections:cut"), always=_SERIAL),
+    _FaultMix(3.5, ("pause",), always=_SERIAL, preferred=_LONG_TIMEOUT),
+    _FaultMix(3.2, ("kill:restart", "kill:loop", "kill:all"), always=_AT_EVENTS),
+    _FaultMix(3, ("power", "kill"), preferred={**_OVERLAPPING, **_SINGLE_NODE}),
+    _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
+    _FaultMix(2.5, extra=1, always=_SERIAL),
 )
 
 
-def _themes_of_pool(first: str) -> list[_Theme]:
+def _mixes_for_pool(first: str) -> list[_FaultMix]:
     return [
-        _Theme(4, (first,), others=3, always=_DENSE),
-        _Theme(3.5, (first,), others=3, always=_PLAIN),
-        _Theme(3, (first,), others=3, always={**_DENSE, AT_ONCE: "3"}),
-        _Theme(2.5, is_single=True, always=_PLAIN),
-        _Theme(2, (first,), others=2, always=_AT_EVENTS),
+        _FaultMix(4, (first,), extra=3, always=_OVERLAPPING),
+        _FaultMix(3.5, (first,), extra=3, always=_SERIAL),
+        _FaultMix(3, (first,), extra=3, always={**_OVERLAPPING, AT_ONCE: "3"}),
+        _FaultMix(2.5, is_single=True, always=_SERIAL),
+        _FaultMix(2, (first,), extra=2, always=_AT_EVENTS),
     ]
 
 
 def sample(choices: Choices, rng: random.Random) -> Iterator[dict[str, str]]:
     """Yield the values for one run after another, without end."""
-    order = _Order(choices, rng)
+    sampler = _Sampler(choices, rng)
     while True:
-        yield order.next_run()
+        yield sampler.next_run()
 
 
-def needed_to_start(sampled: Mapping[str, str]) -> list[Value]:
+def startup_values(sampled: Mapping[str, str]) -> list[OptionValue]:
     """Return those of a run's values with which a system may fail to start."""
-    names = (name for name in sampled if name.startswith((SETTING, MACHINE, NODES, WORKLOAD)))
+    names = (
+        name
+        for name in sampled
+        if name.startswith((SETTING_PREFIX, MACHINE_PREFIX, NODES, WORKLOAD))
+    )
     return [(name, sampled[name]) for name in names if sampled[name] != DEFAULT]
 
 
-def probes_of(choices: Choices) -> Iterator[dict[str, str]]:
+def startup_probes(choices: Choices) -> Iterator[dict[str, str]]:
     """Yield the values of a short run without any of those, and then of one with each alone."""
-    calm = {TIME: "2"} | ({FAULTS: NO_FAULTS} if FAULTS in choices.values else {})
-    yield calm
+    baseline = {TIME: "2"} | ({FAULTS: NO_FAULTS} if FAULTS in choices.values else {})
+    yield baseline
     for name, texts in choices.values.items():
-        for text in (text for text in texts if needed_to_start({name: text})):
+        for text in (text for text in texts if startup_values({name: text})):
             workloads = choices.values.get(WORKLOAD, ())
-            suiting = [
+            compatible = [
                 it for it in workloads if ((name, text), (WORKLOAD, it)) not in choices.conflicts
             ]
-            yield ({WORKLOAD: suiting[0]} if suiting else {}) | calm | {name: text}
+            yield ({WORKLOAD: compatible[0]} if compatible else {}) | baseline | {name: text}
 
 
-def typed_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
+def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
     """Return a run's options as a user would type them; ``fixed`` ones overrule ``sampled``."""
-    typed = {name: pairs_in(fixed.get(name)) for name in ("set", "machine", "option")}
-    plain: dict[str, Any] = {}
+    lists = {name: pairs_in(fixed.get(name)) for name in ("set", "machine", "option")}
+    scalars: dict[str, Any] = {}
     for name, text in sampled.items():
-        if name.startswith((SETTING, MACHINE)):
+        if name.startswith((SETTING_PREFIX, MACHINE_PREFIX)):
             option, setting = name.split(" ", 1)
-            typed[option] += [] if text == DEFAULT else [f"{setting}={text}"]
+            lists[option] += [] if text == DEFAULT else [f"{setting}={text}"]
         elif name in (CLIENTS, KEYS):
-            typed["option"] += [] if text == "pinned" else [f"{name}={text}"]
+            lists["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
-            plain[name] = text
-        elif (name, text) not in _PLAIN.items():
-            plain[name] = True if name == AT_EVENTS else int(text)
+            scalars[name] = text
+        elif (name, text) not in _SERIAL.items():
+            scalars[name] = True if name == AT_EVENTS else int(text)
     if fault_time := fixed.get("fault_time"):
         needed_s = math.ceil(read_fault_time(fault_time)[1] + FAULT_MARGIN_S)
-        plain[TIME] = max(plain.get(TIME, 0), needed_s)
-    return {**plain, **fixed, **{name: pairs or None for name, pairs in typed.items()}}
+        scalars[TIME] = max(scalars.get(TIME, 0), needed_s)
+    return {**scalars, **fixed, **{name: pairs or None for name, pairs in lists.items()}}
 
 
 def pairs_in(given: str | Iterable[str] | Mapping[str, object] | None) -> list[str]:
@@ -194,87 +200,97 @@ def pairs_in(given: str | Iterable[str] | Mapping[str, object] | None) -> list[s
     return [given] if isinstance(given, str) else list(given or ())
 
 
-class _Order:
+class _Sampler:
     """Counts what the runs so far have tried, and chooses the next."""
 
     def __init__(self, choices: Choices, rng: random.Random) -> None:
         self._choices = choices
         self._rng = rng
         self._conflicts = {*choices.conflicts, *((b, a) for a, b in choices.conflicts)}
-        self._own = [kind for kind in choices.kinds if kind not in FAULT_KINDS]
-        self._themes = [theme for theme in _THEMES if self._is_possible(theme)]
+        self._custom_kinds = [kind for kind in choices.kinds if kind not in FAULT_KINDS]
+        self._mixes = [mix for mix in _FAULT_MIXES if self._is_possible(mix)]
         if FAULTS not in choices.values:  # The user has chosen them.
-            self._themes = [_Theme(1)]
+            self._mixes = [_FaultMix(1)]
         elif choices.has_pool:
-            self._themes = _themes_of_pool(next(iter(choices.kinds)))
-        self._turns: Counter[int] = Counter()
-        self._singles: Counter[str] = Counter()
-        self._alone: Counter[Value] = Counter()
-        self._together: Counter[tuple[Value, Value]] = Counter()
+            self._mixes = _mixes_for_pool(next(iter(choices.kinds)))
+        self._mix_counts: Counter[int] = Counter()
+        self._single_counts: Counter[str] = Counter()
+        self._value_counts: Counter[OptionValue] = Counter()
+        self._pair_counts: Counter[tuple[OptionValue, OptionValue]] = Counter()
 
-    def _is_possible(self, theme: _Theme) -> bool:
+    def _is_possible(self, mix: _FaultMix) -> bool:
         kinds = self._choices.kinds
-        if theme.own or theme.others:
-            return bool(self._own if theme.own else kinds)
-        return not theme.kinds or theme.kinds[0] in kinds
+        if mix.custom_count or mix.extra:
+            return bool(self._custom_kinds if mix.custom_count else kinds)
+        return not mix.kinds or mix.kinds[0] in kinds
 
     def next_run(self) -> dict[str, str]:
-        themes, values = self._themes, self._choices.values
-        number = min(range(len(themes)), key=lambda n: (1 + 2 * self._turns[n]) / themes[n].weight)
-        theme, turn = themes[number], self._turns[number]
-        self._turns[number] += 1
-        kinds = self._kinds(theme)
+        mixes, values = self._mixes, self._choices.values
+        number = min(
+            range(len(mixes)), key=lambda n: (1 + 2 * self._mix_counts[n]) / mixes[n].weight
+        )
+        mix, turn = mixes[number], self._mix_counts[number]
+        self._mix_counts[number] += 1
+        kinds = self._choose_kinds(mix)
         chosen = [(FAULTS, kind) for kind in kinds or [NO_FAULTS]]
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
             chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
-        wanted = {**({} if turn % 2 else theme.at_first), **theme.always}
+        preferred = {**({} if turn % 2 else mix.preferred), **mix.always}
         sampled = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
         for name in (name for name in values if name != FAULTS):
-            sampled[name] = self._most_overdue(name, chosen, wanted.get(name))
+            sampled[name] = self._least_covered(name, chosen, preferred.get(name))
             chosen.append((name, sampled[name]))
-        self._alone.update(chosen)
-        self._together.update(permutations(chosen, 2))
-        time_s = _TIMES_S[turn % len(_TIMES_S)] // (2 if theme is _CALM else 1)
+        self._value_counts.update(chosen)
+        self._pair_counts.update(permutations(chosen, 2))
+        time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] // (2 if mix is _FAULT_FREE else 1)
         sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
-        if theme is _CALM and dict(chosen)[WORKLOAD] in self._choices.contended:
+        if mix is _FAULT_FREE and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = "2"
         return sampled
 
-    def _kinds(self, theme: _Theme) -> list[str]:
+    def _choose_kinds(self, mix: _FaultMix) -> list[str]:
         known = self._choices.kinds
         variants = [it for it in known if not variants_of(it)]
-        if theme.is_single:
-            single = min(self._least_tried(variants, len(variants)), key=self._singles.__getitem__)
-            self._singles[single] += 1
+        if mix.is_single:
+            single = min(
+                self._least_tried(variants, len(variants)), key=self._single_counts.__getitem__
+            )
+            self._single_counts[single] += 1
             return [single]
-        kinds = [kind for kind in theme.kinds if kind in known]
-        kinds += self._least_tried(self._own, theme.own)
+        kinds = [kind for kind in mix.kinds if kind in known]
+        kinds += self._least_tried(self._custom_kinds, mix.custom_count)
         if self._choices.has_pool:  # In a short run, a kind seldom gets past its first variant.
             others = variants
         else:  # A usual variant adds nothing to its kind.
-            others = [it for it in known if not (is_usual(it) and without_variant(it) in known)]
-        return kinds + self._least_tried((it for it in others if it not in kinds), theme.others)
+            others = [
+                it for it in known if not (is_default_variant(it) and without_variant(it) in known)
+            ]
+        return kinds + self._least_tried((it for it in others if it not in kinds), mix.extra)
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
-        return sorted(kinds, key=lambda it: self._alone[FAULTS, it] + self._rng.random())[:count]
+        return sorted(kinds, key=lambda it: self._value_counts[FAULTS, it] + self._rng.random())[
+            :count
+        ]
 
-    def _most_overdue(self, name: str, chosen: Sequence[Value], wanted: str | None) -> str:
+    def _least_covered(
+        self, name: str, chosen: Sequence[OptionValue], preferred: str | None
+    ) -> str:
         values = self._choices.values[name]
         possible = [
             text
             for text in values
             if not any(((name, text), other) in self._conflicts for other in chosen)
         ]
-        if wanted is not None and wanted in possible:
-            return wanted
+        if preferred is not None and preferred in possible:
+            return preferred
 
         def cost(text: str) -> float:
-            tried = self._alone[name, text] / 4 + sum(
-                self._together.get(((name, text), other), 0) * (1 if other[0] == FAULTS else 0.1)
+            tried = self._value_counts[name, text] / 4 + sum(
+                self._pair_counts.get(((name, text), other), 0) * (1 if other[0] == FAULTS else 0.1)
                 for other in chosen
             )
             # A pool's few runs shall differ as much as they can, so no setting goes first.
-            is_flat = self._choices.has_pool and name.startswith(SETTING)
+            is_flat = self._choices.has_pool and name.startswith(SETTING_PREFIX)
             rarity = 1 if is_flat else _rarity(name, values.index(text))
             return (1 + tried) * rarity * self._rng.uniform(1, 1.2)
 

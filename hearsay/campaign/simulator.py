@@ -12,20 +12,20 @@ from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 
 if TYPE_CHECKING:
-    from hearsay.campaign.jobs import Shrink, WorkerSettings
+    from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
     from hearsay.campaign.task import Task
-    from hearsay.library.judged_run import JudgedRun
+    from hearsay.library.judged_run import RunResult
 
 
-class SmallRun(NamedTuple):
+class ShrunkRun(NamedTuple):
     """A stored, shrunk run: the kinds of its faults in order, and its steps in words.
 
     It failed in ``failures`` of ``trials`` trials.
     """
 
     run: RunDirectory
-    shape: tuple[str, ...]
-    story: tuple[str, ...]
+    fault_kinds: tuple[str, ...]
+    narrative: tuple[str, ...]
     failures: int = 1
     trials: int = 1
 
@@ -33,7 +33,7 @@ class SmallRun(NamedTuple):
 class Simulator(Protocol):
     """Runs a system in virtual time, where the same seed gives the same run."""
 
-    def check(self, task: Task) -> None:
+    def validate(self, task: Task) -> None:
         """Raise ``BadInput`` if an option of a simulated run is wrong."""
 
     def run(
@@ -44,24 +44,24 @@ class Simulator(Protocol):
         check_seconds: float,
         keep_valid: bool = False,
         campaign: str = "",
-    ) -> JudgedRun:
+    ) -> RunResult:
         """Simulate a run, judge it and store it; a valid run only if ``keep_valid``."""
 
-    def shrink(self, place: WorkerSettings, item: Shrink) -> SmallRun | str:
+    def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
         """Shrink a failed run, live or simulated, and store the result; or say why not."""
 
-    def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
+    def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
         """Return the verdicts on a run with a planted ``bug``, under faults likely to show it."""
 
 
 def has_simulator(task: Task) -> bool:
-    entry = SYSTEMS.get(task.given.get("system", BUILT_IN))
+    entry = SYSTEMS.get(task.given_options.get("system", BUILT_IN))
     return entry is not None and bool(entry.simulator) and not task.is_deterministic
 
 
 def simulator_for(task: Task) -> Simulator:
     """Return the simulator of the task's system; raise ``BadInput`` if it has none."""
-    return simulator_of(task.given.get("system", BUILT_IN) if task.live else BUILT_IN)
+    return simulator_of(task.given_options.get("system", BUILT_IN) if task.live else BUILT_IN)
 
 
 def simulator_of(system: str) -> Simulator:

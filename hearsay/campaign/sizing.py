@@ -9,7 +9,7 @@ from typing import Final
 
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.checker.failover import FailoverAttempt
-from hearsay.driver.pacing import PATIENCE_MAX
+from hearsay.driver.pacing import WAIT_MAX_NS
 from hearsay.histories.cluster.fault_effects import FAILURE_MODES, failure_mode
 from hearsay.nemesis.kinds import ALL
 from hearsay.runs.options import RunOptions
@@ -18,10 +18,10 @@ from hearsay.system_under_test.system import knows_leader
 
 FAILOVERS_PER_RUN: Final = 3
 """A run whose length is open lasts as long as this many failovers."""
-_USUAL_WAIT_S: Final = PATIENCE_MAX / 1e9
+_DEFAULT_WAIT_S: Final = WAIT_MAX_NS / 1e9
 
 
-def sizes_for(
+def durations_for(
     task: Task, attempts: Sequence[FailoverAttempt], *, seconds_left: float, may_lengthen: bool
 ) -> dict[str, float]:
     """Return the options that a live ``task`` needs, given the ``attempts`` so far on its system.
@@ -29,7 +29,7 @@ def sizes_for(
     Until it is known how a system reacts to a failure mode, a fault waits for a failover as long as
     the system may take to recover.  That costs a fast system nothing.
     """
-    options = RunOptions(seed=task.seed, **task.given)
+    options = RunOptions(seed=task.seed, **task.given_options)
     if options.schedule or options.fault_time or options.nodes == 1:
         return {}
     system = task.system()
@@ -37,25 +37,25 @@ def sizes_for(
     if not (knows_leader(system) and system.automatic_failover and any(modes)):
         return {}
     wait_max_s = options.failover_time_s or recovery_timeout_s(system)
-    measured = [
+    measured_s = [
         _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
         for mode in filter(None, modes)
     ]
-    slowest_s = max(it or 0 for it in measured)
-    room_s = seconds_left - LIVE_OVERHEAD_S
-    wait_s = min(room_s, max(2 * slowest_s, wait_max_s if None in measured else 0))
-    sizes: dict[str, float] = {}
-    if wait_s > _USUAL_WAIT_S and not options.failover_time_s:
-        sizes["failover_time_s"] = float(math.ceil(wait_s))
+    slowest_s = max(it or 0 for it in measured_s)
+    available_s = seconds_left - LIVE_OVERHEAD_S
+    wait_s = min(available_s, max(2 * slowest_s, wait_max_s if None in measured_s else 0))
+    durations: dict[str, float] = {}
+    if wait_s > _DEFAULT_WAIT_S and not options.failover_time_s:
+        durations["failover_time_s"] = float(math.ceil(wait_s))
     if may_lengthen and FAILOVERS_PER_RUN * slowest_s > options.time_s:
         # A run without room for one failover is of no use, and so had better not fit.
-        time_s = max(min(FAILOVERS_PER_RUN * slowest_s, room_s / 2), slowest_s, options.time_s)
-        sizes["time_s"] = float(math.ceil(time_s))
-    return sizes
+        time_s = max(min(FAILOVERS_PER_RUN * slowest_s, available_s / 2), slowest_s, options.time_s)
+        durations["time_s"] = float(math.ceil(time_s))
+    return durations
 
 
 def _failover_s(attempts: Sequence[FailoverAttempt], wait_max_s: float) -> float | None:
     """Return the usual time of a failover; 0 if waiting for one is useless, ``None`` if unknown."""
-    if times := [it.duration_ns / 1e9 for it in attempts if it.has_failed_over]:
-        return median_high(times)
+    if times_s := [it.duration_ns / 1e9 for it in attempts if it.has_failed_over]:
+        return median_high(times_s)
     return 0 if any(it.duration_ns / 1e9 >= wait_max_s for it in attempts) else None

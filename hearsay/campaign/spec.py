@@ -15,27 +15,27 @@ from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.known import KnownFailure, read_known
-from hearsay.campaign.sampling import Choices, pairs_in, probes_of, sample, typed_options
+from hearsay.campaign.known import KnownFailure, read_known_failures
+from hearsay.campaign.sampling import Choices, pairs_in, sample, startup_probes, to_raw_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
-from hearsay.histories.validation import Field
+from hearsay.histories.validation import FieldPath
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import read_fault_time
 from hearsay.planning.system_file import load_system
-from hearsay.runs.limits import LIMITS, not_a_bug, seeds_of
+from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.parsing import read_options, settings_in
+from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
 from hearsay.runs.workload_file import workloads_of
 from hearsay.system_under_test.custom_faults import fault_methods
 from hearsay.system_under_test.definition import with_settings
 
-CANARY: Final = "stale-read"
+DEFAULT_CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
 RANDOM_RUNS_MAX: Final = 10_000
@@ -44,7 +44,7 @@ RANDOM_RUNS_MAX: Final = 10_000
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
 
-class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class FreshSeeds(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The setting ``seeds = {fresh = N}``: use up to N new seeds each time the campaign is started.
 
     A campaign that is resumed keeps its seeds.
@@ -65,7 +65,7 @@ def _one_or_several(kind: Any) -> Any:
 _Options: Any = defstruct(
     "_Options",
     [
-        (name, _one_or_several(one.typed_as) | None, None)
+        (name, _one_or_several(one.input_type) | None, None)
         for one in OPTIONS.values()
         for name in one.spellings
         if one.name != "seed"
@@ -93,7 +93,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     fault_pool: tuple[str, ...] | None = None
     share: float = 1.0
     explore: str = RANDOM
-    seeds: str | Fresh
+    seeds: str | FreshSeeds
 
 
 class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -116,31 +116,35 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     budget: CampaignBudget = CampaignBudget()
 
 
-def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec, str]:
+def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple[Spec, str]:
     """Read and validate a campaign file; return its ``Spec``, and a text that identifies it.
 
-    Paths in the file are relative to it; those in the result, to the current directory.  ``typed``
+    Paths in the file are relative to it; those in the result, to the current directory.  ``raw_options``
     has options of ``hearsay run`` that all runs get that can have them, whatever the file says.
 
     Raises:
         BadInput: The file or an option is wrong; the message names its line and field, or its flag.
     """
     file = TomlFile(path)
-    typed = typed or {}
+    raw_options = raw_options or {}
     limits = (name for name in CampaignBudget.__struct_fields__ if name.endswith("seconds"))
     spec = file.decode(Spec, durations=[("budget", name) for name in limits])
     spec = replace(
         spec,
         name=spec.name or path.stem,
         known=spec.known and os.path.normpath(path.parent / spec.known),
-        matrix=tuple(_with_paths(matrix, path.parent) for matrix in spec.matrix),
+        matrix=tuple(_resolve_paths(matrix, path.parent) for matrix in spec.matrix),
     )
-    for field, problem in _problems(spec):
-        raise file.wrong(field, problem)
+    for field, problem in _spec_errors(spec):
+        raise file.error_at(field, problem)
     has_live = any(matrix.world == "live" for matrix in spec.matrix)
     # Simulated runs lack some options.  Those are a mistake only if no run would have them.
-    shared = {name: it for name, it in typed.items() if not (has_live and _is_live(name, it))}
-    matrices = (_with_options(it, typed if it.world == "live" else shared) for it in spec.matrix)
+    shared = {
+        name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name, it))
+    }
+    matrices = (
+        _with_options(it, raw_options if it.world == "live" else shared) for it in spec.matrix
+    )
     spec = replace(spec, matrix=tuple(matrices))
     systems = set[str]()
     for number, matrix in enumerate(spec.matrix):
@@ -148,15 +152,17 @@ def read_spec(path: Path, typed: Mapping[str, Any] | None = None) -> tuple[Spec,
             systems |= check_matrix(matrix)
         except BadOption as error:
             option, _, setting = error.option.removeprefix("--").partition(" ")
-            if setting in settings_in(typed) or (not setting and option.replace("-", "_") in typed):
+            if setting in parse_system_settings(raw_options) or (
+                not setting and option.replace("-", "_") in raw_options
+            ):
                 raise
-            names = {one.name: name for one, name, _ in _lists(matrix)}
+            names = {one.name: name for one, name, _ in _axes(matrix)}
             field = ("matrix", number, names.get(option, option))
-            raise file.wrong(field, str(error) if setting else error.problem) from error
+            raise file.error_at(field, str(error) if setting else error.problem) from error
         except BadInput as error:
-            raise file.wrong(("matrix", number), str(error)) from error
-    canary = spec.canary or (CANARY if BUILT_IN in systems else NO_CANARY)
-    return replace(spec, canary=canary), file.text + json.dumps(typed, sort_keys=True)
+            raise file.error_at(("matrix", number), str(error)) from error
+    canary = spec.canary or (DEFAULT_CANARY if BUILT_IN in systems else NO_CANARY)
+    return replace(spec, canary=canary), file.text + json.dumps(raw_options, sort_keys=True)
 
 
 def check_matrix(matrix: Matrix) -> set[str]:
@@ -165,27 +171,27 @@ def check_matrix(matrix: Matrix) -> set[str]:
         raise BadOption("--explore", "only simulated runs have this setting")
     if _is_random(matrix):
         return {choices.fixed.get("system", BUILT_IN) for choices in _choices(matrix)}
-    tasks = list(_listed(matrix, range(1)))
+    tasks = list(_listed_tasks(matrix, range(1)))
     for task in tasks:
         check_task(task)
-    return {task.given.get("system", BUILT_IN) for task in tasks}
+    return {task.given_options.get("system", BUILT_IN) for task in tasks}
 
 
-def spec_for(typed: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
+def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
     """Return a campaign of random live runs for ``seconds``, and a text that identifies it.
 
-    ``typed`` has the options of ``hearsay run`` that all its runs have, and the first seed.
+    ``raw_options`` has the options of ``hearsay run`` that all its runs have, and the first seed.
     """
-    chosen = dict(typed)
+    chosen = dict(raw_options)
     text = json.dumps(chosen, sort_keys=True)
     system = chosen.get("system", BUILT_IN)
     count = min(RANDOM_RUNS_MAX, max(10, round(seconds)))
     seed = chosen.pop("seed", None)
-    seeds = Fresh(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
+    seeds = FreshSeeds(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
     spec = Spec(
         matrix=(Matrix(world="live", randomize=True, seeds=seeds, **chosen),),
         name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
-        canary=CANARY if system == BUILT_IN else NO_CANARY,
+        canary=DEFAULT_CANARY if system == BUILT_IN else NO_CANARY,
         # Shrinking repeats a run anyway.
         budget=CampaignBudget(seconds=seconds, shrink_seconds=300, reruns=0),
     )
@@ -199,10 +205,12 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
         BadInput: An option is wrong; the message names it.
     """
     limit_s = min(spec.budget.seconds or math.inf, spec.budget.task_seconds)
-    for fault_time in filter(None, (typed.get("fault_time") for typed in typed_runs(spec))):
+    for fault_time in filter(
+        None, (raw_options.get("fault_time") for raw_options in raw_run_options(spec))
+    ):
         if read_fault_time(fault_time)[1] >= limit_s:
-            why = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
-            raise BadOption("--fault-time", why)
+            reason = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
+            raise BadOption("--fault-time", reason)
     return tuple(
         replace(choices, matrix=number, budget_s=spec.budget.seconds)
         for number, matrix in enumerate(spec.matrix)
@@ -210,7 +218,7 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
     )
 
 
-def known_of(spec: Spec) -> tuple[KnownFailure, ...]:
+def known_failures_of(spec: Spec) -> tuple[KnownFailure, ...]:
     """Read the campaign's known failures; raise ``BadInput`` if their file is wrong."""
     if not spec.known:
         return ()
@@ -222,16 +230,18 @@ def known_of(spec: Spec) -> tuple[KnownFailure, ...]:
         system = with_settings(load_system(name), given.get("settings", {}))
         workloads += workloads_of(system)
         faults += fault_methods(system)
-    return read_known(Path(spec.known), names, workloads, faults)
+    return read_known_failures(Path(spec.known), names, workloads, faults)
 
 
-def first_seed(spec: Spec, first_fresh: int) -> int | None:
+def first_seed(spec: Spec, first_fresh_seed: int) -> int | None:
     """Return the ``--seed`` that generates the same runs again; ``None`` if the file lists all."""
-    generated = (it for it in spec.matrix if _is_random(it) or isinstance(it.seeds, Fresh))
-    return next((_seeds(matrix.seeds, first_fresh)[0] for matrix in generated), None)
+    generated = (it for it in spec.matrix if _is_random(it) or isinstance(it.seeds, FreshSeeds))
+    return next((_seeds(matrix.seeds, first_fresh_seed)[0] for matrix in generated), None)
 
 
-def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> tuple[Task, ...]:
+def tasks_of(
+    spec: Spec, first_fresh_seed: int, choices: Sequence[Choices] = ()
+) -> tuple[Task, ...]:
     """Return all runs in the order in which to make them.
 
     Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
@@ -240,57 +250,61 @@ def tasks_of(spec: Spec, first_fresh: int, choices: Sequence[Choices] = ()) -> t
     out of time has tried as many combinations as possible.
 
     Args:
-        first_fresh: The first seed for a matrix that asks for fresh seeds, which differ from one
+        first_fresh_seed: The first seed for a matrix that asks for fresh seeds, which differ from one
             campaign to the next.
         choices: The result of ``choices_of``.
     """
-    places: list[tuple[float, int, Task]] = []
+    timeline: list[tuple[float, int, Task]] = []
     for number, matrix in enumerate(spec.matrix):
         seconds = 0.0
-        seeds = _seeds(matrix.seeds, first_fresh)
+        seeds = _seeds(matrix.seeds, first_fresh_seed)
         for task in (
-            _random(number, seeds, choices) if _is_random(matrix) else _listed(matrix, seeds)
+            _random_tasks(number, seeds, choices)
+            if _is_random(matrix)
+            else _listed_tasks(matrix, seeds)
         ):
-            places.append(((seconds + task.expected_seconds / 2) / matrix.share, number, task))
+            timeline.append(((seconds + task.expected_seconds / 2) / matrix.share, number, task))
             seconds += task.expected_seconds
-    places.sort(key=lambda place: place[:2])
+    timeline.sort(key=lambda entry: entry[:2])
     probes = (
-        replace(_sampled(choices, index, sampled, first_fresh), is_probe=True)
+        replace(_sampled_task(choices, index, sampled, first_fresh_seed), is_probe=True)
         for index, one in enumerate(choices)
-        for sampled in probes_of(one)
+        for sampled in startup_probes(one)
     )
-    tasks = chain((task for _, _, task in places), probes)
+    tasks = chain((task for _, _, task in timeline), probes)
     return tuple(replace(task, number=number) for number, task in enumerate(tasks))
 
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
     is_live = matrix.world == "live"
-    return [read_options(with_defaults(one) if is_live else one) for one in _typed(matrix)]
+    return [
+        parse_options(with_defaults(one) if is_live else one) for one in _raw_combinations(matrix)
+    ]
 
 
-def typed_runs(spec: Spec) -> Iterator[dict[str, Any]]:
+def raw_run_options(spec: Spec) -> Iterator[dict[str, Any]]:
     """Yield the options of each combination of each matrix, as the user typed them."""
-    return (typed for matrix in spec.matrix for typed in _typed(matrix))
+    return (raw_options for matrix in spec.matrix for raw_options in _raw_combinations(matrix))
 
 
-def _with_paths(matrix: Matrix, folder: Path) -> Matrix:
+def _resolve_paths(matrix: Matrix, folder: Path) -> Matrix:
     """Put ``folder`` before each path in ``matrix`` that names a file there."""
 
-    def located(text: str) -> str:
+    def resolve(text: str) -> str:
         file, colon, name = text.partition(":")
-        there = os.path.normpath(folder / file)
-        return there + colon + name if "." in file and os.path.isfile(there) else text  # noqa: PTH113  It never raises.
+        path = os.path.normpath(folder / file)
+        return path + colon + name if "." in file and os.path.isfile(path) else text  # noqa: PTH113  It never raises.
 
     paths = {
-        name: tuple(map(located, values))
-        for option, name, values in _lists(matrix)
+        name: tuple(map(resolve, values))
+        for option, name, values in _axes(matrix)
         if option.name in ("system", "workload", "schedule")
     }
     return replace(matrix, **paths)
 
 
-def _is_live(name: str, value: Any) -> bool:
+def _is_live_only(name: str, value: Any) -> bool:
     """Return whether only live runs can have this value of an option of the command line."""
     if name == "bug":
         return value in (bugs := bugs_of(BUILT_IN)) and bugs[value].only_live
@@ -298,15 +312,15 @@ def _is_live(name: str, value: Any) -> bool:
     return name != "system" and any(it.only_live for it in OPTIONS.values() if name in it.spellings)
 
 
-def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:
+def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
     """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
-    changes = dict(typed)
-    if typed.keys() & {"faults", "schedule"}:
+    changes = dict(raw_options)
+    if raw_options.keys() & {"faults", "schedule"}:
         changes["fault_pool"] = None
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
-        changes["seeds"] = f"{seed}..{seed + len(seeds_of(matrix.seeds)) - 1}"
-    for option, name, values in _lists(matrix):
-        if (value := typed.get(option.identifier)) is None:
+        changes["seeds"] = f"{seed}..{seed + len(parse_seeds(matrix.seeds)) - 1}"
+    for option, name, values in _axes(matrix):
+        if (value := raw_options.get(option.identifier)) is None:
             continue
         if isinstance(value, list):
             names = {pair.partition("=")[0] for pair in value}
@@ -315,9 +329,9 @@ def _with_options(matrix: Matrix, typed: Mapping[str, Any]) -> Matrix:
     return replace(matrix, **changes)
 
 
-def _typed(matrix: Matrix) -> Iterator[dict[str, Any]]:
-    lists = {option.identifier: values for option, _, values in _lists(matrix)}
-    return (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
+def _raw_combinations(matrix: Matrix) -> Iterator[dict[str, Any]]:
+    axes = {option.identifier: values for option, _, values in _axes(matrix)}
+    return (dict(zip(axes, one, strict=True)) for one in product(*axes.values()))
 
 
 def _is_random(matrix: Matrix) -> bool:
@@ -325,11 +339,11 @@ def _is_random(matrix: Matrix) -> bool:
 
 
 def _choices(matrix: Matrix) -> list[Choices]:
-    combined = _typed(matrix) if _is_random(matrix) else ()
+    combined = _raw_combinations(matrix) if _is_random(matrix) else ()
     return [choices_for(fixed, matrix.fault_pool or ()) for fixed in combined]
 
 
-def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
+def _axes(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
     """Yield (option, its name as written in the file, its values) for each option that is set."""
     for option in OPTIONS.values():
         for name in option.spellings:
@@ -337,48 +351,56 @@ def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
                 yield option, name, value if isinstance(value, tuple) else (value,)
 
 
-def _listed(matrix: Matrix, seeds: range) -> Iterator[Task]:
+def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
     for seed, given in product(seeds, combinations(matrix)):
         yield Task(
             number=0,
             live=matrix.world == "live",
             seed=seed,
-            given=dict(given),
+            given_options=dict(given),
             explore=matrix.explore,
-            is_extra=isinstance(matrix.seeds, Fresh) and seed != seeds[0],
+            is_extra=isinstance(matrix.seeds, FreshSeeds) and seed != seeds[0],
         )
 
 
-def _random(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
-    orders = {
-        index: sample(one, derive(seeds[0], "campaign", str(index)))
+def _random_tasks(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
+    samplers = {
+        index: sample(one, derive_rng(seeds[0], "campaign", str(index)))
         for index, one in enumerate(choices)
         if one.matrix == matrix
     }
-    for seed, index in product(seeds, orders):
-        yield _sampled(choices, index, next(orders[index]), seed)
+    for seed, index in product(seeds, samplers):
+        yield _sampled_task(choices, index, next(samplers[index]), seed)
 
 
-def _sampled(choices: Sequence[Choices], index: int, sampled: dict[str, str], seed: int) -> Task:
-    given = read_options(with_defaults(typed_options(choices[index].fixed, sampled)))
+def _sampled_task(
+    choices: Sequence[Choices], index: int, sampled: dict[str, str], seed: int
+) -> Task:
+    given = parse_options(with_defaults(to_raw_options(choices[index].fixed, sampled)))
     return Task(
-        number=0, live=True, seed=seed, given=given, choices=index, sampled=sampled, is_extra=True
+        number=0,
+        live=True,
+        seed=seed,
+        given_options=given,
+        choices_index=index,
+        sampled=sampled,
+        is_extra=True,
     )
 
 
-def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
-    if isinstance(seeds, Fresh):
-        return range(first_fresh, first_fresh + seeds.fresh)
-    return seeds_of(seeds)
+def _seeds(seeds: str | FreshSeeds, first_fresh_seed: int) -> range:
+    if isinstance(seeds, FreshSeeds):
+        return range(first_fresh_seed, first_fresh_seed + seeds.fresh)
+    return parse_seeds(seeds)
 
 
-def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
+def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
     if spec.canary not in ("", NO_CANARY):
         if spec.canary not in (bugs := bugs_of(BUILT_IN)):
-            yield ("canary",), not_a_bug(spec.canary, bugs)
+            yield ("canary",), unknown_bug_message(spec.canary, bugs)
         elif bugs[spec.canary].only_live:
             yield ("canary",), f"only live runs can have {spec.canary}, but a canary is simulated"
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
@@ -395,34 +417,40 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
             yield ("budget", name), problem
     total = 0
     for number, matrix in enumerate(spec.matrix):
-        place: Field = ("matrix", number)
-        for problem in _bad_seeds(matrix.seeds):
-            yield (*place, "seeds"), problem
+        location: FieldPath = ("matrix", number)
+        for problem in _seed_errors(matrix.seeds):
+            yield (*location, "seeds"), problem
             return
         if not 0 < matrix.share < math.inf:
-            yield (*place, "share"), f"{matrix.share:g} must be a number above 0"
+            yield (*location, "share"), f"{matrix.share:g} must be a number above 0"
         if matrix.fault_pool == ():
-            yield (*place, "fault_pool"), "is empty; name kinds of faults, or leave it out for all"
+            yield (
+                (*location, "fault_pool"),
+                "is empty; name kinds of faults, or leave it out for all",
+            )
         if matrix.fault_pool and (not _is_random(matrix) or matrix.faults or matrix.schedule):
             needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
-            yield (*place, "fault_pool"), f"needs {needs}"
-        for _, name, values in _lists(matrix):
+            yield (*location, "fault_pool"), f"needs {needs}"
+        for _, name, values in _axes(matrix):
             if not values:
-                yield (*place, name), "is empty, so there is nothing to run"
-        total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _lists(matrix))
+                yield (*location, name), "is empty, so there is nothing to run"
+        total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _axes(matrix))
         if total > TASKS_MAX:
-            yield (*place, "seeds"), f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
+            yield (
+                (*location, "seeds"),
+                f"brings the total to {total:,} runs, more than {TASKS_MAX:,}",
+            )
 
 
-def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
-    if isinstance(seeds, Fresh):
+def _seed_errors(seeds: str | FreshSeeds) -> Iterator[str]:
+    if isinstance(seeds, FreshSeeds):
         if seeds.fresh < 1:
             yield f"'fresh' must be at least 1, not {seeds.fresh}"
         elif seeds.fresh > TASKS_MAX:
             yield f"'fresh' must be at most {TASKS_MAX:,}, not {seeds.fresh}"
         return
     try:
-        seeds_of(seeds)
+        parse_seeds(seeds)
     except BadInput as error:
         yield str(error)
 
@@ -432,4 +460,4 @@ def check_task(task: Task) -> None:
     if task.live:
         prepare_task(task)
     else:
-        simulator_for(task).check(task)
+        simulator_for(task).validate(task)

@@ -15,23 +15,23 @@ from msgspec import Struct, structs
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import read_json
-from hearsay.campaign.coverage import Coverage, _impact, coverage_of
+from hearsay.campaign.coverage import Coverage, coverage_of, impact_summary
 from hearsay.campaign.groups import Group
-from hearsay.campaign.known import entries_for
+from hearsay.campaign.known import format_known_entries
 from hearsay.campaign.records import (
-    CODES,
+    EXIT_CODES,
     KNOWN,
     NO_EFFECT,
     TOLERATED,
     CampaignRecord,
-    Findings,
-    Ran,
+    CampaignResults,
+    TaskResult,
 )
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import NO_CANARY, first_seed
-from hearsay.campaign.task import Task, required_of
+from hearsay.campaign.task import Task, required_tasks
 from hearsay.checker.causes import RULES, Cause
-from hearsay.checker.failover import FailoverAttempt, missing_failover
+from hearsay.checker.failover import FailoverAttempt, explain_missing_failover
 from hearsay.checker.outages import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.quantities import format_count
@@ -45,11 +45,11 @@ MEMBERS_MAX: Final = 20
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
-VERDICTS: Final = (*CODES, KNOWN, NO_EFFECT, TOLERATED)
+VERDICTS: Final = (*EXIT_CODES, KNOWN, NO_EFFECT, TOLERATED)
 NOT_RUN: Final = "not run"
 
 
-class Ending(Enum):
+class EndReason(Enum):
     COMPLETE = "complete"
     BUDGET_SPENT = "budget spent"
     ENOUGH_FAILURES = "enough failures"
@@ -68,7 +68,7 @@ class FailedRun(Struct, frozen=True, kw_only=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Doubt(Inconclusive):
+class InconclusiveReason(Inconclusive):
     """A reason why a campaign cannot be valid; ``headline`` abridges a long ``detail``."""
 
     headline: str = ""
@@ -126,7 +126,7 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
     runs: int
 
 
-class Cell(Struct, frozen=True, kw_only=True):
+class SummaryRow(Struct, frozen=True, kw_only=True):
     """One row of the summary table: the verdict counts of all runs that share these options.
 
     The value "random" means that each run's seed chose the option.  ``is_random`` is true for
@@ -174,7 +174,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     started: str
     ended: str
     seconds: float
-    ending: Ending
+    ending: EndReason
     verdict: str
     exit_code: int
     tasks: int
@@ -184,10 +184,10 @@ class Summary(Struct, frozen=True, kw_only=True):
     impact: Impact = Impact()
     checked: dict[str, int]
     invariants: tuple[str, ...]
-    doubts: tuple[Doubt, ...] = ()
+    doubts: tuple[InconclusiveReason, ...] = ()
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
-    table: tuple[Cell, ...]
+    table: tuple[SummaryRow, ...]
     seed: int | None = None
     coverage: tuple[Coverage, ...] = ()
     known_file: str = ""
@@ -203,24 +203,24 @@ class Summary(Struct, frozen=True, kw_only=True):
         return sum(self.counts.values())
 
     @property
-    def made(self) -> dict[str, int]:
+    def runs_by_mode(self) -> dict[str, int]:
         """Return the numbers of "live" and "simulated" runs that were made, if any were planned."""
-        return {world: counts.total() for world, counts in self.by_world.items()}
+        return {mode: counts.total() for mode, counts in self.verdicts_by_mode.items()}
 
     @property
-    def by_world(self) -> Mapping[str, Counter[str]]:
+    def verdicts_by_mode(self) -> Mapping[str, Counter[str]]:
         """Return the number of runs for each verdict, for "live" and "simulated" runs apart."""
-        return _by_world(self.table)
+        return _counts_by_mode(self.table)
 
 
 def summarize(
     campaign: str,
     record: CampaignRecord,
     tasks: Sequence[Task],
-    findings: Findings,
+    findings: CampaignResults,
     groups: Iterable[Group],
     *,
-    ending: Ending,
+    end_reason: EndReason,
     ended: str,
     seconds: float,
     tests: Mapping[int, str] | None = None,
@@ -230,11 +230,11 @@ def summarize(
     ``tests`` is the result of ``write_tests``.
     """
     canary = findings.canary
-    table = _table(planned(tasks, findings), findings)
-    doubts = tuple(_doubts(record, tasks, findings, ending, table))
-    code = _exit_code(findings, doubts)
-    runs = findings.ran.values()
-    counts = _counts(runs)
+    table = _table(planned_tasks(tasks, findings), findings)
+    reasons = tuple(_inconclusive_reasons(record, tasks, findings, end_reason, table))
+    code = _exit_code(findings, reasons)
+    runs = findings.by_task.values()
+    counts = _verdict_counts(runs)
     return Summary(
         campaign=campaign,
         file=record.file,
@@ -244,17 +244,17 @@ def summarize(
         started=record.started,
         ended=ended,
         seconds=round(seconds, 1),
-        ending=ending,
-        verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _WORDS[code],
+        ending=end_reason,
+        verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _VERDICT_BY_EXIT_CODE[code],
         exit_code=code,
-        tasks=len(planned(tasks, findings)),
+        tasks=len(planned_tasks(tasks, findings)),
         counts=counts,
-        faults=_faults(ran for ran in runs if tasks[ran.task].live),
-        simulated_faults=_faults(ran for ran in runs if not tasks[ran.task].live),
-        impact=_impact(runs),
-        checked=Counter(sorted(name for ran in runs for name in ran.checked)),
-        invariants=tuple(sorted({name for ran in runs for name in ran.invariants})),
-        doubts=doubts,
+        faults=_fault_counts(result for result in runs if tasks[result.task].live),
+        simulated_faults=_fault_counts(result for result in runs if not tasks[result.task].live),
+        impact=impact_summary(runs),
+        checked=Counter(sorted(name for result in runs for name in result.checked)),
+        invariants=tuple(sorted({name for result in runs for name in result.invariants})),
+        doubts=reasons,
         canary=None
         if canary is None
         else CanarySummary(
@@ -263,93 +263,97 @@ def summarize(
             found=canary.found,
             runs=canary.runs,
         ),
-        groups=tuple(_group(group, tasks, tests or {}) for group in groups),
+        groups=tuple(_summarize_group(group, tasks, tests or {}) for group in groups),
         table=table,
         seed=first_seed(record.spec, record.first_fresh),
         coverage=tuple(coverage_of(record.choices, tasks, findings)),
         known_file=record.spec.known,
-        known=tuple(_known(record, findings)),
+        known=tuple(_known_summaries(record, findings)),
     )
 
 
-def planned(tasks: Sequence[Task], findings: Findings) -> list[Task]:
+def planned_tasks(tasks: Sequence[Task], findings: CampaignResults) -> list[Task]:
     """Return the tasks that were made, or that should have been."""
-    required = required_of(tasks)
+    required = required_tasks(tasks)
     return [
         task
         for task in tasks
-        if not task.is_extra or task.number in findings.ran or task.number in required
+        if not task.is_extra or task.number in findings.by_task or task.number in required
     ]
 
 
-def _exit_code(findings: Findings, doubts: Iterable[Doubt]) -> ExitCode:
+def _exit_code(findings: CampaignResults, reasons: Iterable[InconclusiveReason]) -> ExitCode:
     """Return the campaign's exit code: the worst of its doubts, and of the runs not tolerated."""
-    codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict in CODES]
-    codes += [ExitCode.VALID for ran in findings.ran.values() if ran.verdict == KNOWN]
-    return worst((*codes, *(RULES[doubt.cause].exit_code for doubt in doubts)))
+    codes = [
+        EXIT_CODES[result.verdict]
+        for result in findings.by_task.values()
+        if result.verdict in EXIT_CODES
+    ]
+    codes += [ExitCode.VALID for result in findings.by_task.values() if result.verdict == KNOWN]
+    return worst((*codes, *(RULES[reason.cause].exit_code for reason in reasons)))
 
 
-def _doubts(
+def _inconclusive_reasons(
     record: CampaignRecord,
     tasks: Sequence[Task],
-    findings: Findings,
-    ending: Ending,
-    table: Sequence[Cell],
-) -> Iterator[Doubt]:
-    if ending is Ending.INTERRUPTED:
-        yield Doubt(Cause.INTERRUPTED, "the campaign was interrupted")
+    findings: CampaignResults,
+    end_reason: EndReason,
+    table: Sequence[SummaryRow],
+) -> Iterator[InconclusiveReason]:
+    if end_reason is EndReason.INTERRUPTED:
+        yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
     yield from _missing_failovers(record.choices, tasks, findings)
-    gaps = _gaps(table, record.spec.no_effect_percent)
-    yield from (Doubt(Cause.LITTLE_TESTED, gap) for gap in gaps)
+    gaps = _coverage_gaps(table, record.spec.no_effect_percent)
+    yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
     canary = findings.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
-        yield Doubt(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+        yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
 
 
 def _missing_failovers(
-    choices: Sequence[Choices], tasks: Sequence[Task], findings: Findings
-) -> Iterator[Doubt]:
+    choices: Sequence[Choices], tasks: Sequence[Task], findings: CampaignResults
+) -> Iterator[InconclusiveReason]:
     attempts: dict[str, list[FailoverAttempt]] = {}
-    for ran in findings.ran.values():
-        if ran.impact is not None:
-            task = tasks[ran.task]
+    for result in findings.by_task.values():
+        if result.impact is not None:
+            task = tasks[result.task]
             # The few runs of one pool may have hit the leader only briefly; pools count together.
-            is_pooled = task.choices is not None and choices[task.choices].has_pool
+            is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
             system = task.system_name if is_pooled else task.configuration
-            attempts.setdefault(system, []).extend(ran.impact.attempts)
-    for system, made in attempts.items():
-        if message := missing_failover(made):
+            attempts.setdefault(system, []).extend(result.impact.attempts)
+    for system, system_attempts in attempts.items():
+        if message := explain_missing_failover(system_attempts):
             headline = "no failover was tested"
             detail = f"{headline}: in {system}, {message}"
-            yield Doubt(Cause.LITTLE_TESTED, detail, headline=headline)
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
-def _gaps(table: Sequence[Cell], no_effect_percent: float) -> Iterator[str]:
+def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Iterator[str]:
     """Say in which ways the runs have tested too little.
 
     Each world counts by itself; otherwise the many simulated runs would hide the few live ones.
     """
-    for world, made in _by_world(cell for cell in table if not cell.is_random).items():
-        if 100 * made[NO_EFFECT] > no_effect_percent * made.total():
+    for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
+        if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
             yield (
-                f"no fault took effect in {format_count(made[NO_EFFECT], 'run')}, which is more"
-                f" than the {no_effect_percent:g}% of {world} runs that are allowed"
+                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is more"
+                f" than the {no_effect_percent:g}% of {mode} runs that are allowed"
             )
-    for world, made in _by_world(table).items():
-        if not made.total():
-            yield f"no {world} run was made"
-    for world, made in _by_world(cell for cell in table if cell.faults != "none").items():
-        if world == "live" and not (made["valid"] or made["invalid"] or made[KNOWN]):
+    for mode, counts in _counts_by_mode(table).items():
+        if not counts.total():
+            yield f"no {mode} run was made"
+    for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
+        if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
             yield "no live run with faults was judged"
-        elif 2 * (made[NO_EFFECT] + made[TOLERATED]) > made.total():
-            yield f"most {world} runs with faults proved nothing"
+        elif 2 * (counts[NO_EFFECT] + counts[TOLERATED]) > counts.total():
+            yield f"most {mode} runs with faults proved nothing"
 
 
 def is_finished(path: Path) -> bool:
     """Return whether the campaign in the directory ``path`` ended without an interruption."""
     try:
-        return read_summary(path).ending is not Ending.INTERRUPTED
+        return read_summary(path).ending is not EndReason.INTERRUPTED
     except BadInput:
         return False
 
@@ -359,23 +363,23 @@ def read_summary(path: Path) -> Summary:
     return read_json(path / "summary.json", Summary)
 
 
-_WORDS: Final = {code: word for word, code in CODES.items()}
+_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()}
 
 
-def _counts(ran: Iterable[Ran]) -> dict[str, int]:
+def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
     counts = dict.fromkeys(VERDICTS, 0)
-    for one in ran:
+    for one in results:
         counts[one.verdict] += 1
     return counts
 
 
-def _faults(runs: Iterable[Ran]) -> dict[str, int]:
-    return Counter(sorted(kind for ran in runs for kind in ran.faults))
+def _fault_counts(runs: Iterable[TaskResult]) -> dict[str, int]:
+    return Counter(sorted(kind for result in runs for kind in result.faults))
 
 
-def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]:
+def _known_summaries(record: CampaignRecord, findings: CampaignResults) -> Iterator[KnownSummary]:
     for number, entry in enumerate(record.known):
-        runs = [ran for ran in findings.ran.values() if number in ran.known]
+        runs = [result for result in findings.by_task.values() if number in result.known]
         yield KnownSummary(
             signature=entry.signature,
             conditions=entry.conditions,
@@ -385,70 +389,78 @@ def _known(record: CampaignRecord, findings: Findings) -> Iterator[KnownSummary]
         )
 
 
-def _group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
+def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
     shrunk = group.shrunk
     if shrunk is None:
-        not_shrunk = "the budget did not allow it" if group.proven else "no violation was proven"
+        not_shrunk = (
+            "the budget did not allow it" if group.is_violation else "no violation was proven"
+        )
     else:
         not_shrunk = shrunk.problem
     return FailureGroup(
         signature=group.signature,
         verdict=group.first.verdict,
-        shape=group.shape,
+        shape=group.fault_kinds,
         size=len(group.members),
-        members=tuple(_failure(ran, tasks[ran.task]) for ran in group.members[:MEMBERS_MAX]),
-        failed_again=group.failed_again,
-        run_again=len(group.again),
-        story=() if shrunk is None else _beginning_of(shrunk.story),
+        members=tuple(
+            _failed_run(result, tasks[result.task]) for result in group.members[:MEMBERS_MAX]
+        ),
+        failed_again=group.rerun_failures,
+        run_again=len(group.reruns),
+        story=() if shrunk is None else _truncate_steps(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
         not_shrunk=not_shrunk,
-        first_seen=min(ran.at for ran in group.members),
+        first_seen=min(result.at for result in group.members),
         evidence=group.first.evidence,
         test=tests.get(group.first.task, ""),
-        entry=tuple(entries_for(_causes(group, tasks))),
+        entry=tuple(format_known_entries(_causes(group, tasks))),
     )
 
 
 def _causes(group: Group, tasks: Sequence[Task]) -> Iterator[tuple[str, Task, Collection[str]]]:
     """Yield each signature of each run, with the faults that it needs or else with all it had."""
-    shape = group.shape
-    for ran in group.members:
-        for signature in ran.found:
-            if shape is not None and signature == group.signature and set(shape) <= set(ran.faults):
-                yield signature, tasks[ran.task], set(shape)
+    fault_kinds = group.fault_kinds
+    for result in group.members:
+        for signature in result.found:
+            if (
+                fault_kinds is not None
+                and signature == group.signature
+                and set(fault_kinds) <= set(result.faults)
+            ):
+                yield signature, tasks[result.task], set(fault_kinds)
             else:
-                yield signature, tasks[ran.task], ran.faults
+                yield signature, tasks[result.task], result.faults
 
 
-def _beginning_of(story: tuple[str, ...]) -> tuple[str, ...]:
-    if len(story) <= STEPS_MAX + 1:
-        return story
-    return (*story[:STEPS_MAX], f"... and {len(story) - STEPS_MAX:,} more steps")
+def _truncate_steps(steps: tuple[str, ...]) -> tuple[str, ...]:
+    if len(steps) <= STEPS_MAX + 1:
+        return steps
+    return (*steps[:STEPS_MAX], f"... and {len(steps) - STEPS_MAX:,} more steps")
 
 
-def _failure(ran: Ran, task: Task) -> FailedRun:
+def _failed_run(result: TaskResult, task: Task) -> FailedRun:
     return FailedRun(
         title=task.title,
-        verdict=ran.verdict,
-        sentence=ran.sentence,
-        description=ran.description,
-        run=ran.run,
+        verdict=result.verdict,
+        sentence=result.sentence,
+        description=result.description,
+        run=result.run,
         command=task.command(),
     )
 
 
-def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
+def _table(tasks: Sequence[Task], findings: CampaignResults) -> tuple[SummaryRow, ...]:
     """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
-    cells: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
+    rows: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
     for task in tasks:
-        ran = findings.ran.get(task.number)
-        counts = cells.setdefault(
-            (_place(task), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
+        result = findings.by_task.get(task.number)
+        counts = rows.setdefault(
+            (_row_key(task), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
         )
-        counts[NOT_RUN if ran is None else ran.verdict] += 1
+        counts[NOT_RUN if result is None else result.verdict] += 1
     return tuple(
-        Cell(
-            world=world,
+        SummaryRow(
+            world=mode,
             workload=workload,
             faults=faults,
             nodes=nodes,
@@ -456,26 +468,26 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
             counts=counts,
             is_random=is_random,
         )
-        for ((world, workload, faults, nodes, bug), is_random), counts in sorted(cells.items())
+        for ((mode, workload, faults, nodes, bug), is_random), counts in sorted(rows.items())
     )
 
 
-def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:
+def _counts_by_mode(table: Iterable[SummaryRow]) -> dict[str, Counter[str]]:
     """Count the verdicts of the live runs and of the simulated runs, as far as any were planned."""
-    made: dict[str, Counter[str]] = {}
-    for cell in table:
-        made.setdefault(cell.world, Counter()).update(cell.counts)
-        del made[cell.world][NOT_RUN]
-    return made
+    counts: dict[str, Counter[str]] = {}
+    for row in table:
+        counts.setdefault(row.world, Counter()).update(row.counts)
+        del counts[row.world][NOT_RUN]
+    return counts
 
 
-def _place(task: Task) -> tuple[str, ...]:
-    world = "live" if task.live else "simulated"
-    chosen = task.given
+def _row_key(task: Task) -> tuple[str, ...]:
+    mode = "live" if task.live else "simulated"
+    options = task.given_options
     if task.live:
-        chosen = structs.asdict(RunOptions(seed=task.seed, **task.given))
-    workload, nodes = (str(chosen.get(name) or "random") for name in ("workload", "nodes"))
-    workload = chosen.get("workload_alias") or workload
-    faults = chosen.get("faults")
+        options = structs.asdict(RunOptions(seed=task.seed, **task.given_options))
+    workload, nodes = (str(options.get(name) or "random") for name in ("workload", "nodes"))
+    workload = options.get("workload_alias") or workload
+    faults = options.get("faults")
     kinds = "random" if faults is None else ", ".join(faults) or "none"
-    return (world, workload, kinds, nodes, chosen.get("bug") or "")
+    return (mode, workload, kinds, nodes, options.get("bug") or "")

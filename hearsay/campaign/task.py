@@ -8,12 +8,12 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.campaign.sampling import SETTING
+from hearsay.campaign.sampling import SETTING_PREFIX
 from hearsay.planning.defaults import command_for
 from hearsay.planning.faults import apply_schedule
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue, load_system
-from hearsay.runs.options import RunOptions, as_arguments, spell_options
+from hearsay.runs.options import RunOptions, as_arguments, option_strings
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 from hearsay.system_under_test.system import System
@@ -22,7 +22,7 @@ LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the
 final reads and the checks."""
 
-SIMULATED_S: Final = 2.0
+SIMULATED_RUN_S: Final = 2.0
 
 RANDOM: Final = "random"
 """The explorer that leaves a simulated run as its seed chose it."""
@@ -33,8 +33,8 @@ class Task(Struct, frozen=True, kw_only=True):
 
     Attributes:
         number: Its place in the campaign, which identifies its result.
-        given: The options that are set (``hearsay.runs.options.GivenOptions``).
-        choices: If its options were chosen: the index of the campaign's ``Choices`` that gave them.
+        given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
+        choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave them.
         sampled: The values that were chosen.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
@@ -44,8 +44,8 @@ class Task(Struct, frozen=True, kw_only=True):
     number: int
     live: bool
     seed: int
-    given: dict[str, Any]
-    choices: int | None = None
+    given_options: dict[str, Any]
+    choices_index: int | None = None
     sampled: dict[str, str] = {}
     explore: str = RANDOM
     is_extra: bool = False
@@ -53,51 +53,55 @@ class Task(Struct, frozen=True, kw_only=True):
 
     @property
     def is_random(self) -> bool:
-        return self.choices is not None
+        return self.choices_index is not None
 
     @property
     def is_deterministic(self) -> bool:
-        return bool(self.given.get("deterministic"))
+        return bool(self.given_options.get("deterministic"))
 
     @property
     def system_name(self) -> str:
-        return str(self.given.get("system", BUILT_IN))
+        return str(self.given_options.get("system", BUILT_IN))
 
     @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
-        world = "deterministic" if self.is_deterministic else "live" if self.live else "simulated"
-        named = self.given.get("workload_alias") or self.given.get("workload")
-        workload = named or ("register" if self.live else "any")
-        spelled = spell_options(self.given)
-        said = ("workload", "deterministic")
-        words = [f"{option.name}={text}" for option, text in spelled if option.name not in said]
-        return " ".join((world, workload, *words, f"seed={self.seed}"))
+        mode = "deterministic" if self.is_deterministic else "live" if self.live else "simulated"
+        name = self.given_options.get("workload_alias") or self.given_options.get("workload")
+        workload = name or ("register" if self.live else "any")
+        formatted = option_strings(self.given_options)
+        shown = ("workload", "deterministic")
+        pairs = [f"{option.name}={text}" for option, text in formatted if option.name not in shown]
+        return " ".join((mode, workload, *pairs, f"seed={self.seed}"))
 
     @property
     def expected_seconds(self) -> float:
         """Return a rough estimate of the run's duration, in seconds."""
         if not self.live:
-            return SIMULATED_S
-        options = RunOptions(seed=self.seed, **self.given)
+            return SIMULATED_RUN_S
+        options = RunOptions(seed=self.seed, **self.given_options)
         return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
 
     def system(self) -> System:
         """Load the system, with its settings; raise ``BadInput`` if that fails."""
-        return with_settings(load_system(self.system_name), self.given.get("settings", {}))
+        return with_settings(load_system(self.system_name), self.given_options.get("settings", {}))
 
     @property
     def configuration(self) -> str:
         """Return the system's name, with the settings that the user has chosen for it."""
-        varied = {name.removeprefix(SETTING) for name in self.sampled if name.startswith(SETTING)}
-        settings = self.given.get("settings", {}).items()
+        varied = {
+            name.removeprefix(SETTING_PREFIX)
+            for name in self.sampled
+            if name.startswith(SETTING_PREFIX)
+        }
+        settings = self.given_options.get("settings", {}).items()
         chosen = (f"{name}={value}" for name, value in settings if name not in varied)
         return " ".join((self.system_name, *chosen))
 
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if its schedule file is wrong."""
         assert self.live, self
-        options = live_options(self.seed, self.given)
+        options = live_options(self.seed, self.given_options)
         if options.schedule is None:
             return options
         return apply_schedule(options, load_catalogue(options))
@@ -107,11 +111,11 @@ class Task(Struct, frozen=True, kw_only=True):
         if self.live:
             return command_for(self.options(), self.system())
         seeds = f"{self.seed}..{self.seed}"
-        words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
-        return shlex.join(words if self.explore == RANDOM else (*words, "--explore", self.explore))
+        argv = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given_options))
+        return shlex.join(argv if self.explore == RANDOM else (*argv, "--explore", self.explore))
 
 
-def required_of(tasks: Sequence[Task]) -> set[int]:
+def required_tasks(tasks: Sequence[Task]) -> set[int]:
     """Return the numbers of the runs that are made however short the time is.
 
     For each of a campaign's ``Choices``, that is the first run with faults, or else the first run.
@@ -119,8 +123,9 @@ def required_of(tasks: Sequence[Task]) -> set[int]:
     out.
     """
     order = sorted(
-        (it for it in tasks if not it.is_probe), key=lambda task: not task.given.get("faults")
+        (it for it in tasks if not it.is_probe),
+        key=lambda task: not task.given_options.get("faults"),
     )
     fills_time = any(task.live and task.is_extra and not task.is_random for task in tasks)
     chosen = (task for task in reversed(order) if task.is_random or (task.live and fills_time))
-    return set({task.choices: task.number for task in chosen}.values())
+    return set({task.choices_index: task.number for task in chosen}.values())

@@ -6,19 +6,21 @@ from collections.abc import Mapping
 from typing import assert_never
 
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
-from hearsay.campaign.summary import Ending, FailureGroup, KnownSummary, Summary
-from hearsay.checker.outages import without_failover
+from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
+from hearsay.checker.outages import no_failover_warning
 from hearsay.checker.raft.findings import Invariant
 from hearsay.histories.quantities import format_count
 
 
 def headline(summary: Summary) -> str:
-    """Return the verdict and the ``sentence``."""
-    words = {KNOWN: "Known failures only", "environment": "The environment failed"}
-    return f"{words.get(summary.verdict, summary.verdict.capitalize())}: {sentence(summary)}"
+    """Return the verdict and the ``describe_results``."""
+    labels = {KNOWN: "Known failures only", "environment": "The environment failed"}
+    return (
+        f"{labels.get(summary.verdict, summary.verdict.capitalize())}: {describe_results(summary)}"
+    )
 
 
-def sentence(summary: Summary) -> str:
+def describe_results(summary: Summary) -> str:
     """Say in one sentence what the campaign found."""
     failing = summary.counts["invalid"]
     done = format_count(summary.done, "run")
@@ -37,33 +39,33 @@ def sentence(summary: Summary) -> str:
         return f"No {violation} was found, but {undecided:,} of {done} could not be judged."
     if summary.done < summary.tasks:
         done = f"{summary.done:,} of {format_count(summary.tasks, 'run')}"
-    said = f"Nothing wrong was found in {done}"
+    message = f"Nothing wrong was found in {done}"
     if known:
-        said = f"Nothing new was found in {done}; {known:,} of them failed in a known way"
+        message = f"Nothing new was found in {done}; {known:,} of them failed in a known way"
     if summary.doubts:  # The warnings have the details, which may quote the user's own words.
-        return f"{said}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
-    if few := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
-        said += f"; {few:,} of them proved nothing"
-    return f"{said}."
+        return f"{message}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
+    if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
+        message += f"; {vacuous:,} of them proved nothing"
+    return f"{message}."
 
 
-def tested(summary: Summary) -> dict[str, str]:
+def coverage_rows(summary: Summary) -> dict[str, str]:
     """Say which runs were made, which faults they had, and what was checked in them."""
-    worlds = " and ".join(f"{count:,} {world}" for world, count in summary.made.items())
+    modes = " and ".join(f"{count:,} {mode}" for mode, count in summary.runs_by_mode.items())
     faults = {"live": summary.faults, "simulated": summary.simulated_faults}
-    by_world = {
-        world: f"{counts(verdicts)}; faults: {_in_runs(faults[world]) or 'none'}"
-        for world, verdicts in summary.by_world.items()
+    by_mode = {
+        mode: f"{format_counts(verdicts)}; faults: {_format_run_counts(faults[mode]) or 'none'}"
+        for mode, verdicts in summary.verdicts_by_mode.items()
     }
     exercised = summary.impact.exercised
     rows = {
-        "runs": f"{worlds} in {summary.seconds:,.0f} s: {counts(summary.counts)}",
-        "live": by_world.get("live", ""),
+        "runs": f"{modes} in {summary.seconds:,.0f} s: {format_counts(summary.counts)}",
+        "live": by_mode.get("live", ""),
         "effects": str(summary.impact) if summary.impact.faults else "",
         "exercised": ", ".join(f"{name}: {count:,}" for name, count in exercised.items() if count),
         "never seen": ", ".join(name for name, count in exercised.items() if not count),
-        "simulated": by_world.get("simulated", ""),
-        "checked": _in_runs(summary.checked) or "nothing",
+        "simulated": by_mode.get("simulated", ""),
+        "checked": _format_run_counts(summary.checked) or "nothing",
         "invariants": _invariants(summary),
     }
     return {title: text for title, text in rows.items() if text}
@@ -75,10 +77,10 @@ def _invariants(summary: Summary) -> str:
     return f"{exercised}; not exercised: {others}" if exercised and others else exercised
 
 
-def counts(verdicts: Mapping[str, int]) -> str:
+def format_counts(verdicts: Mapping[str, int]) -> str:
     """Return "5 valid, 2 invalid"."""
-    some = ", ".join(f"{count:,} {name}" for name, count in verdicts.items() if count)
-    return some or "no results"
+    text = ", ".join(f"{count:,} {name}" for name, count in verdicts.items() if count)
+    return text or "no results"
 
 
 def versions(summary: Summary) -> dict[str, str]:
@@ -88,74 +90,76 @@ def versions(summary: Summary) -> dict[str, str]:
     return {name: value for name, value in found.items() if value}
 
 
-def self_test(summary: Summary) -> str:
+def describe_canary(summary: Summary) -> str:
     """Say what the self-test has shown; "" if there was none."""
     if (canary := summary.canary) is None:
         return ""
-    what = (
+    intro = (
         f"The self-test planted the bug {canary.bug} in Hearsay's own simulated cluster, to test"
         " Hearsay's checkers and not your system."
     )
     if canary.caught:
-        return f"{what} They found it in run {canary.runs}."
+        return f"{intro} They found it in run {canary.runs}."
     return (
-        f"{what} They missed it in {format_count(canary.runs, 'run')}, so no run counts as valid."
+        f"{intro} They missed it in {format_count(canary.runs, 'run')}, so no run counts as valid."
     )
 
 
-def repetitions(group: FailureGroup) -> str:
+def describe_reruns(group: FailureGroup) -> str:
     """Return " (2 of 3 repetitions failed in the same way)", or "" if there were none."""
-    made = format_count(group.run_again, "repetition")
-    return f" ({group.failed_again} of {made} failed in the same way)" if group.run_again else ""
+    reruns = format_count(group.run_again, "repetition")
+    return f" ({group.failed_again} of {reruns} failed in the same way)" if group.run_again else ""
 
 
-def known_failure(known: KnownSummary) -> str:
+def describe_known(known: KnownSummary) -> str:
     """Return the signature of a known failure, and the conditions under which it is accepted."""
     return known.signature + (f" if {known.conditions}" if known.conditions else "")
 
 
-def sightings(known: KnownSummary) -> str:
+def describe_occurrences(known: KnownSummary) -> str:
     """Say how often a known failure showed."""
     return f"seen in {format_count(known.size, 'run')}" if known.size else "not seen this time"
 
 
 def warnings(summary: Summary) -> list[str]:
     """Return the warnings that the console, the Markdown, the page and the JUnit file all show."""
-    lines = [doubt.detail for doubt in summary.doubts]
-    if summary.impact.failovers and (vain := summary.impact.deposing - summary.impact.failed_over):
-        lines.append(without_failover(vain))
+    lines = [reason.detail for reason in summary.doubts]
+    if summary.impact.failovers and (
+        ineffective := summary.impact.attempt_kinds - summary.impact.failed_over
+    ):
+        lines.append(no_failover_warning(ineffective))
     lines += [
-        f"dropped {value}, since the system does not start: {why}"
+        f"dropped {value}, since the system does not start: {reason}"
         for coverage in summary.coverage
-        for value, why in coverage.dropped.items()
+        for value, reason in coverage.dropped.items()
     ]
     return [f"warning: {line}" for line in lines]
 
 
-def where_to_list(summary: Summary) -> str:
+def known_file_hint(summary: Summary) -> str:
     """Say where the entry for a new failure belongs."""
     file = summary.known_file or "a file that you name with --known"
     return f"Add this to {file}, and give a reason. Remove a condition to accept more runs."
 
 
-def ending(summary: Summary) -> str:
+def describe_end_reason(summary: Summary) -> str:
     left = f"{summary.tasks - summary.done:,}"
     match summary.ending:
-        case Ending.COMPLETE:
+        case EndReason.COMPLETE:
             seeded = f"Runs were generated from seed {summary.seed}."
             return "All runs were made." if summary.seed is None else seeded
-        case Ending.BUDGET_SPENT:
+        case EndReason.BUDGET_SPENT:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were examined."
             return f"Time ran out; {left} of {summary.tasks:,} runs were not made."
-        case Ending.ENOUGH_FAILURES:
+        case EndReason.ENOUGH_FAILURES:
             return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
-        case Ending.INTERRUPTED:
+        case EndReason.INTERRUPTED:
             rest = f" with {left} runs left" if summary.seed is None else ""
             return f"Interrupted{rest}; to go on, repeat the command with --resume."
         case _:
             assert_never(summary.ending)
 
 
-def _in_runs(runs: Mapping[str, int]) -> str:
+def _format_run_counts(runs: Mapping[str, int]) -> str:
     return ", ".join(f"{name} ({format_count(count, 'run')})" for name, count in runs.items())

@@ -6,21 +6,21 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from hearsay.base.operating_system import cores, idle_seconds
+from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.campaign.jobs import Item, WorkerSettings
+from hearsay.campaign.jobs import Job, WorkerSettings
 from hearsay.campaign.records import (
     Record,
 )
-from hearsay.campaign.work import failure_record, perform
+from hearsay.campaign.work import failure_record, run_job
 from hearsay.runs.workers import Pool
 
-_WATCHED_S: Final = 3.0
-_IDLE_MIN: Final = 0.35
-"""Another run begins if the cores were idle for this share of the last ``_WATCHED_S`` seconds."""
+_LOAD_WINDOW_S: Final = 3.0
+_IDLE_SHARE_MIN: Final = 0.35
+"""Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S`` seconds."""
 
 
-class LocalWorkers(Pool[Item, Record]):
+class LocalWorkers(Pool[Job, Record]):
     """A pool of ``jobs`` worker processes.
 
     A worker that dies or takes too long is replaced, and its item fails.
@@ -29,31 +29,31 @@ class LocalWorkers(Pool[Item, Record]):
     """
 
     def __init__(
-        self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None], *, spare: int = 0
+        self, settings: WorkerSettings, jobs: int, on_tick: Callable[[], None], *, spare: int = 0
     ) -> None:
         """Start the workers; ``spare`` of them get an item only while cores are idle."""
         self.count = jobs
         super().__init__(
-            partial(perform, place),
+            partial(run_job, settings),
             jobs,
-            lost=lambda item, ended: failure_record(item, str(ended), 0.0),
-            seconds_max=place.budget.task_seconds,
-            meanwhile=meanwhile,
-            has_room=_Load(jobs - spare).has_room if spare else lambda _: True,
+            on_worker_death=lambda job, ended: failure_record(job, str(ended), 0.0),
+            timeout_s=settings.budget.task_seconds,
+            on_tick=on_tick,
+            has_capacity=_LoadLimiter(jobs - spare).has_capacity if spare else lambda _: True,
         )
 
 
-class _Load:
+class _LoadLimiter:
     """Lets more live runs begin, one by one, for as long as they leave the cores partly idle."""
 
     def __init__(self, jobs_min: int) -> None:
         self._jobs_min = jobs_min
-        self._since = monotonic_seconds(), idle_seconds()
+        self._last_sample_s = monotonic_seconds(), idle_seconds()
 
-    def has_room(self, busy: int) -> bool:
-        passed = monotonic_seconds() - self._since[0]
-        if busy >= self._jobs_min and passed < _WATCHED_S:
+    def has_capacity(self, busy: int) -> bool:
+        elapsed_s = monotonic_seconds() - self._last_sample_s[0]
+        if busy >= self._jobs_min and elapsed_s < _LOAD_WINDOW_S:
             return False
-        idle = idle_seconds() - self._since[1]
-        self._since = monotonic_seconds(), idle_seconds()
-        return busy < self._jobs_min or idle > _IDLE_MIN * passed * cores()
+        idle_s = idle_seconds() - self._last_sample_s[1]
+        self._last_sample_s = monotonic_seconds(), idle_seconds()
+        return busy < self._jobs_min or idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()

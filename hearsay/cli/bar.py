@@ -14,8 +14,8 @@ from hearsay.library.progress import CheckProgress
 class ProgressBar(CheckProgress):
     """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
-    def __init__(self, path: Path | None, explaining: str) -> None:
-        self._explaining = explaining
+    def __init__(self, path: Path | None, explain_label: str) -> None:
+        self._explain_label = explain_label
         self.progress = Progress(
             TextColumn("{task.description}", markup=False),
             BarColumn(),
@@ -26,18 +26,18 @@ class ProgressBar(CheckProgress):
         if path is None:
             self._task = self.progress.add_task("judging", total=None)
             return
-        size = sum(source.size() for source in sources_of(path))
-        self._task = self.progress.add_task(f"reading {path.name}", total=size)
+        size_bytes = sum(source.size_bytes() for source in sources_of(path))
+        self._task = self.progress.add_task(f"reading {path.name}", total=size_bytes)
 
-    def read(self, size: int) -> None:
+    def on_read(self, size: int) -> None:
         """Advance the bar by ``size`` bytes."""
         self.progress.advance(self._task, size)
 
-    def judging(self, operations: int) -> None:
+    def on_check(self, operations: int) -> None:
         """Replace the progress bar by a pulsing one, since the time for judging is unknown."""
         self.progress.update(self._task, visible=False)
         self._task = self.progress.add_task(f"judging {operations:,} operations", total=None)
 
-    def explaining(self) -> None:
+    def on_explain(self) -> None:
         """Say the verdict while the bar goes on pulsing."""
-        self.progress.update(self._task, description=self._explaining)
+        self.progress.update(self._task, description=self._explain_label)

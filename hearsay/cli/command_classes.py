@@ -15,17 +15,17 @@ from hearsay.runs.limits import check_number
 # What all commands have in common: their help, their limits on numbers, and mistyped names.
 
 
-def use_our_commands(part: typer.Typer) -> None:
-    """Make every command and group below ``part`` a ``CheckedCommand`` or a ``CommandGroup``."""
-    for command in part.registered_commands:
+def install_command_classes(parent: typer.Typer) -> None:
+    """Make every command and group below ``parent`` a ``CheckedCommand`` or a ``CommandGroup``."""
+    for command in parent.registered_commands:
         command.cls = CheckedCommand
-    for group in part.registered_groups:
+    for group in parent.registered_groups:
         if group.typer_instance is not None:
             group.cls = CommandGroup
-            use_our_commands(group.typer_instance)
+            install_command_classes(group.typer_instance)
 
 
-class _Helpful:
+class _HelpMixin:
     """The methods that commands and groups share; they override Typer's."""
 
     def get_usage(self, ctx: Any) -> str:
@@ -39,13 +39,13 @@ class _Helpful:
             return super().parse_args(ctx, args)  # type: ignore[misc, no-any-return]
         except Exception as error:  # Typer does not export the class NoSuchOption.
             if hasattr(error, "possibilities"):
-                refusal: Any = error
+                usage_error: Any = error
                 flags = [it for one in ctx.command.get_params(ctx) for it in one.opts if "--" in it]
-                ctx.fail(_no_such("option", refusal.option_name, flags))
+                ctx.fail(_unknown_name_message("option", usage_error.option_name, flags))
             raise
 
 
-class CheckedCommand(_Helpful, TyperCommand):
+class CheckedCommand(_HelpMixin, TyperCommand):
     """A command that refuses numbers outside the limits of ``hearsay.runs.limits``."""
 
     def invoke(self, ctx: Any) -> Any:
@@ -57,7 +57,7 @@ class CheckedCommand(_Helpful, TyperCommand):
         return super().invoke(ctx)
 
 
-class CommandGroup(_Helpful, TyperGroup):
+class CommandGroup(_HelpMixin, TyperGroup):
     """A command that has subcommands."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
@@ -70,10 +70,10 @@ class CommandGroup(_Helpful, TyperGroup):
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the subcommand that ``args`` begin with; suggest one if there is none."""
         if args[0] not in self.commands and not ctx.resilient_parsing:
-            ctx.fail(_no_such("command", args[0], [*self.commands, "--help"]))
+            ctx.fail(_unknown_name_message("command", args[0], [*self.commands, "--help"]))
         return super().resolve_command(ctx, args)
 
 
-def _no_such(what: str, name: str, known: list[str]) -> str:
-    question = did_you_mean(name, known)
-    return f"No such {what} {name!r}{f'; {question}' if question else '.'}"
+def _unknown_name_message(what: str, name: str, known: list[str]) -> str:
+    suggestion = did_you_mean(name, known)
+    return f"No such {what} {name!r}{f'; {suggestion}' if suggestion else '.'}"

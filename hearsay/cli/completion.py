@@ -28,20 +28,24 @@ def complete_run(context: typer.Context, incomplete: str) -> Completions:
 
 
 def complete_workload(incomplete: str) -> Completions:
-    from hearsay.workloads.catalogue import about, names_of_workloads
+    from hearsay.workloads.catalogue import describe_workload, workload_names
 
-    names = names_of_workloads().items()
-    return _beginning_with(incomplete, ((name, about(ours)) for name, ours in names))
+    names = workload_names().items()
+    return _with_prefix(
+        incomplete, ((name, describe_workload(workload)) for name, workload in names)
+    )
 
 
-def one_of(table: str) -> Callable[[str], Completions]:
-    """Return a completer for the names in ``table``, a "MODULE:NAME" relative to ``hearsay``.
+def completer_for(import_path: str) -> Callable[[str], Completions]:
+    """Return a completer for the names in ``import_path``, a "MODULE:NAME" relative to ``hearsay``.
 
     Pass the collection that also validates the option, so that the two cannot disagree.
     """
 
     def complete(incomplete: str) -> Completions:
-        return [name for name in resolve_name(f"hearsay.{table}") if name.startswith(incomplete)]
+        return [
+            name for name in resolve_name(f"hearsay.{import_path}") if name.startswith(incomplete)
+        ]
 
     return complete
 
@@ -57,12 +61,12 @@ def complete_faults(incomplete: str) -> Completions:
     kinds = (
         (name, kind.summary) for name, kind in FAULT_KINDS.items() if (":" in name) == (":" in last)
     )
-    return [(f"{before}{comma}{name}", said) for name, said in _beginning_with(last, kinds)]
+    return [(f"{before}{comma}{name}", summary) for name, summary in _with_prefix(last, kinds)]
 
 
 def complete_bug(incomplete: str) -> Completions:
     bugs = bugs_of(BUILT_IN)
-    return _beginning_with(incomplete, ((name, bug.summary) for name, bug in bugs.items()))
+    return _with_prefix(incomplete, ((name, bug.summary) for name, bug in bugs.items()))
 
 
 def complete_system(incomplete: str) -> Completions:
@@ -77,19 +81,21 @@ def complete_page(incomplete: str) -> Completions:
     return [name for name in pages() if name.startswith(incomplete)]
 
 
-def _beginning_with(incomplete: str, said: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+def _with_prefix(incomplete: str, candidates: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     return [
-        (name, text.strip().splitlines()[0]) for name, text in said if name.startswith(incomplete)
+        (name, text.strip().splitlines()[0])
+        for name, text in candidates
+        if name.startswith(incomplete)
     ]
 
 
-OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
+OPTION_COMPLETERS: Final[Mapping[str, Callable[..., Completions]]] = {
     "workload": complete_workload,
     "faults": complete_faults,
     "bug": complete_bug,
     "system": complete_system,
-    "network": one_of("system_under_test.definition:NETWORKS"),
-    "reads": one_of("runs.parsing:READS"),
-    "consistency-model": one_of("judging.check_spec:CONSISTENCY_MODELS"),
+    "network": completer_for("system_under_test.definition:NETWORKS"),
+    "reads": completer_for("runs.parsing:READ_MODES"),
+    "consistency-model": completer_for("judging.check_spec:CONSISTENCY_MODELS"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

@@ -14,20 +14,22 @@ from hearsay.checker.stats import outages_by_service, stats
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.cli.planted_bugs import style_verdict
 from hearsay.histories.quantities import format_count
-from hearsay.library.judged_run import JudgedRun
+from hearsay.library.judged_run import RunResult
 from hearsay.report.text import (
     failure_lines,
-    fault_lines,
+    ineffective_fault_lines,
     metric_lines,
     reason_lines,
 )
-from hearsay.runs.verdict_file import sentence
+from hearsay.runs.verdict_file import verdict_message
 
 
-def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> ExitCode:
+def print_run_summary(
+    run: RunResult, console: Console, extra_lines: Sequence[str] = ()
+) -> ExitCode:
     """Print a summary of a run, and return its exit code.
 
-    ``more`` holds extra lines to print at the end.  Of an invalid run only the first violation is
+    ``extra_lines`` holds extra lines to print at the end.  Of an invalid run only the first violation is
     shown; ``hearsay explain`` prints the full details.
     """
     verdict = run.overall
@@ -36,15 +38,15 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     warnings = [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
         counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
-        warnings[:0] = fault_lines(run.events)
-    said, style = style_verdict(verdict, sentence(verdict), run.options.bug)
+        warnings[:0] = ineffective_fault_lines(run.events)
+    message, style = style_verdict(verdict, verdict_message(verdict), run.options.bug)
     proof = failure_lines(run.verdicts, run.history, f"hearsay explain {path}")
     unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
-    last = run.report_lines()
-    last += [f"log     hearsay log {path}"] if isinstance(verdict, Invalid) and run.path else []
-    last += [] if isinstance(verdict, Valid) else [f"repeat  {run.command}"]
-    parts = (counts, ""), (warnings, "yellow"), ([said], style), (proof, ""), (unsaved, "yellow")
-    for lines, colour in (*parts, (last, ""), (more, "")):
+    footer = run.report_lines()
+    footer += [f"log     hearsay log {path}"] if isinstance(verdict, Invalid) and run.path else []
+    footer += [] if isinstance(verdict, Valid) else [f"repeat  {run.command}"]
+    parts = (counts, ""), (warnings, "yellow"), ([message], style), (proof, ""), (unsaved, "yellow")
+    for lines, colour in (*parts, (footer, ""), (extra_lines, "")):
         for line in lines:
             console.print(line, style=colour)
     if run.incomplete is not None:
@@ -52,19 +54,19 @@ def conclude(run: JudgedRun, console: Console, more: Sequence[str] = ()) -> Exit
     return run.exit_code
 
 
-def _statistics_lines(run: JudgedRun) -> list[str]:
+def _statistics_lines(run: RunResult) -> list[str]:
     """Return the counts of operations and faults, the longest outage, and what faults did."""
-    measured = stats(run.history)
-    counts = measured.counts
-    apart = outages_by_service(run.history)
-    outages = (measured.unavailable, apart["reads"], apart["changes"])
+    statistics = stats(run.history)
+    counts = statistics.counts
+    by_service = outages_by_service(run.history)
+    outages = (statistics.unavailable, by_service["reads"], by_service["changes"])
     longest = (max((window.length for window in windows), default=0) for windows in outages)
-    unanswered = describe_longest("outage", *longest)
+    outage_text = describe_longest("outage", *longest)
     faults = format_count(len(run.history.effective_faults), "fault")
-    said = (
+    message = (
         f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown"
     )
     if run.impact is not None and run.impact.faults:
-        return [said + unanswered, str(run.impact)]
-    return [f"{said}; {faults}{unanswered}{run.impact.longest_stall if run.impact else ''}"]
+        return [message + outage_text, str(run.impact)]
+    return [f"{message}; {faults}{outage_text}{run.impact.longest_stall if run.impact else ''}"]

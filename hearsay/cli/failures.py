@@ -27,16 +27,16 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
             line = "no space left on the disk; 'hearsay runs --prune' deletes old runs"
             return line, ExitCode.ENVIRONMENT
         case OSError():
-            line = f"the environment failed: {text}; see {_keep_traceback(error)}"
+            line = f"the environment failed: {text}; see {_save_traceback(error)}"
             return line, ExitCode.ENVIRONMENT
         case _:
             problem = f"{type(error).__name__}: {text}" if text else type(error).__name__
             line = f"a bug in Hearsay, so there is no verdict: {problem}"
-            line += f"; please report it, and attach the traceback: {_keep_traceback(error)}"
+            line += f"; please report it, and attach the traceback: {_save_traceback(error)}"
             return line, ExitCode.ENVIRONMENT
 
 
-def _keep_traceback(error: BaseException) -> str:
+def _save_traceback(error: BaseException) -> str:
     """Write the traceback to a temporary file; return its path, or the traceback if that fails."""
     lines = "".join(traceback.format_exception(error))
     try:

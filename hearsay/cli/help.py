@@ -53,23 +53,23 @@ _HEADINGS: Final = (
 
 _WIDTH_MIN: Final = 50
 _WIDTH_MAX: Final = 80
-_TERM_MAX: Final = 22
+_TERM_WIDTH_MAX: Final = 22
 """A longer term, such as a flag with its metavar, gets a line of its own."""
 
-_DURATIONS: Final = (
+_DURATION_NOTE: Final = (
     f"A {DURATION} is written like 30s, 5m, 1h30m or 250ms. A bare number means seconds, unless the"
     " option needs a unit."
 )
-_UNBROKEN: Final = re.compile(r"'hearsay [^']{1,30}'|\[default: \S+|(?<=[:,] )\d \w+")
+_NO_BREAK_PHRASES: Final = re.compile(r"'hearsay [^']{1,30}'|\[default: \S+|(?<=[:,] )\d \w+")
 """Phrases that stay on one line: a command, the start of a default, an exit code."""
 
 
 def usage_of(context: Any) -> str:
     """Return the line "Usage: ..." of the command in ``context``."""
     command = context.command
-    words = [_term(each) for each in command.params if each.param_type_name == "argument"]
-    words += ["COMMAND ..."] if hasattr(command, "commands") else []
-    return " ".join(("Usage:", context.command_path, "[OPTIONS]", *words))
+    terms = [_term(each) for each in command.params if each.param_type_name == "argument"]
+    terms += ["COMMAND ..."] if hasattr(command, "commands") else []
+    return " ".join(("Usage:", context.command_path, "[OPTIONS]", *terms))
 
 
 def help_of(context: Any) -> str:
@@ -82,9 +82,9 @@ def help_of(context: Any) -> str:
         (each.rich_help_panel or "Commands", name, each.help.partition("\n")[0])
         for name, each in getattr(command, "commands", {}).items()
     ]
-    options = [(_heading(one), _term(one), _meaning(one)) for one in command.get_params(context)]
+    options = [(_heading(one), _term(one), _help_text(one)) for one in command.get_params(context)]
     parts += (*_sections(commands, width), *_sections(options, width))
-    notes = [_DURATIONS] if any(each.metavar == DURATION for each in command.params) else []
+    notes = [_DURATION_NOTE] if any(each.metavar == DURATION for each in command.params) else []
     parts += (_fill(note, width) for note in (*notes, command.epilog) if note)
     return "\n\n".join(parts)
 
@@ -104,7 +104,7 @@ def _term(parameter: Any) -> str:
     return flags if parameter.is_flag else f"{flags} {metavar}"
 
 
-def _meaning(parameter: Any) -> str:
+def _help_text(parameter: Any) -> str:
     default = parameter.default
     if default is None or isinstance(default, bool):
         return str(parameter.help)
@@ -115,18 +115,20 @@ def _meaning(parameter: Any) -> str:
 
 def _sections(rows: Sequence[tuple[str, str, str]], width: int) -> Iterator[str]:
     """Yield a section for each heading among ``rows`` of (heading, term, meaning)."""
-    column = 4 + max((len(term) for _, term, _ in rows if len(term) <= _TERM_MAX), default=0)
+    column = 4 + max((len(term) for _, term, _ in rows if len(term) <= _TERM_WIDTH_MAX), default=0)
     for heading in sorted({row[0] for row in rows}, key=_HEADINGS.index):
         lines = [f"{heading}:"]
-        for _, term, meaning in (row for row in rows if row[0] == heading):
-            text = _fill(meaning, width, column)
-            is_long = len(term) > _TERM_MAX
+        for _, term, description in (row for row in rows if row[0] == heading):
+            text = _fill(description, width, column)
+            is_long = len(term) > _TERM_WIDTH_MAX
             lines.append(f"  {term}\n{text}" if is_long else f"  {term}{text[len(term) + 2 :]}")
         yield "\n".join(lines)
 
 
 def _fill(text: str, width: int, indent: int = 0) -> str:
     """Wrap a paragraph at spaces only."""
-    glued = _UNBROKEN.sub(lambda phrase: phrase[0].replace(" ", "\0"), " ".join(text.split()))
+    glued = _NO_BREAK_PHRASES.sub(
+        lambda phrase: phrase[0].replace(" ", "\0"), " ".join(text.split())
+    )
     lines = textwrap.wrap(glued, width - indent, break_long_words=False, break_on_hyphens=False)
     return "\n".join(" " * indent + line.replace("\0", " ") for line in lines)

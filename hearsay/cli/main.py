@@ -15,29 +15,29 @@ from typing import Annotated, Final, NoReturn
 
 import typer
 
-from hearsay.base.garbage_collection import collect_seldom
-from hearsay.base.kernel_cache import before_compiling, use_kernel_cache
-from hearsay.cli.command_classes import CommandGroup, use_our_commands
+from hearsay.base.garbage_collection import relax_gc
+from hearsay.base.kernel_cache import pre_compile_hooks, use_jit_cache
+from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.init_ci import commands as beginning
 from hearsay.cli.inspecting import commands as looking
-from hearsay.cli.maelstrom_flags import translate
+from hearsay.cli.maelstrom_flags import translate_maelstrom_args
 from hearsay.cli.running import commands as running
-from hearsay.cli.streams import discard, outlive_readers
+from hearsay.cli.streams import ignore_broken_pipes, redirect_to_devnull
 from hearsay.runs.system_table import SYSTEMS
 
-USAGE: Final = 2
-INTERRUPTED: Final = 130
+EXIT_USAGE: Final = 2
+EXIT_INTERRUPTED: Final = 130
 """The exit code after Ctrl-C, as in shells."""
 
-COMPLETING: Final = "_HEARSAY_COMPLETE"
+COMPLETION_ENV_VAR: Final = "_HEARSAY_COMPLETE"
 """The environment variable that the shell sets when it asks for tab completions."""
 
-COMPILING: Final = (
+COMPILING_MESSAGE: Final = (
     "Compiling the checker's inner loops. This happens once, takes up to half a minute, and does"
     " not count towards time limits."
 )
 
-ENDING_MAX_S: Final = 3.0
+EXIT_TIMEOUT_S: Final = 3.0
 """Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
 
 app = typer.Typer(
@@ -54,10 +54,10 @@ app.add_typer(looking.app)
 for entry in SYSTEMS.values():
     if entry.commands:
         app.add_typer(resolve_name(entry.commands))
-use_our_commands(app)
+install_command_classes(app)
 
 
-def _say_version(wanted: bool) -> None:
+def _print_version(wanted: bool) -> None:
     if wanted:
         from importlib.metadata import version
 
@@ -71,7 +71,7 @@ def _options(
     _version: Annotated[
         bool,
         typer.Option(
-            "--version", callback=_say_version, is_eager=True, help="Print the version and exit."
+            "--version", callback=_print_version, is_eager=True, help="Print the version and exit."
         ),
     ] = False,
 ) -> None:
@@ -89,37 +89,37 @@ def main(commands: typer.Typer = app) -> None:
     """
     # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
-    outlive_readers()
-    use_kernel_cache()
-    before_compiling.append(lambda: _tell(COMPILING))
-    collect_seldom()
-    if COMPLETING in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
+    ignore_broken_pipes()
+    use_jit_cache()
+    pre_compile_hooks.append(lambda: _print_errors(COMPILING_MESSAGE))
+    relax_gc()
+    if COMPLETION_ENV_VAR in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
     try:
-        said = commands(standalone_mode=False)
+        exit_code = commands(standalone_mode=False)
     except KeyboardInterrupt:
-        _end(INTERRUPTED)
+        _exit(EXIT_INTERRUPTED)
     except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".
         if (show := getattr(error, "show", None)) is not None:  # Raised by Typer for wrong usage.
             show(usage := io.StringIO())
-            _tell(*usage.getvalue().splitlines(), *translate(sys.argv[1:]))
-            _end(USAGE)
+            _print_errors(*usage.getvalue().splitlines(), *translate_maelstrom_args(sys.argv[1:]))
+            _exit(EXIT_USAGE)
         from hearsay.cli.failures import explain_failure
 
         line, code = explain_failure(error)
-        _tell(f"hearsay: {line}")
-        _end(code)
-    _end(said or 0)
+        _print_errors(f"hearsay: {line}")
+        _exit(code)
+    _exit(exit_code or 0)
 
 
-def _tell(*lines: str) -> None:
+def _print_errors(*lines: str) -> None:
     from hearsay.cli.terminal import print_error
 
     for line in lines:
         print_error(line)
 
 
-def _end(code: int) -> NoReturn:
+def _exit(code: int) -> NoReturn:
     """End the process, even if a user's code has left threads that would keep it alive."""
     try:
         sys.stdout.flush()
@@ -128,10 +128,10 @@ def _end(code: int) -> NoReturn:
         from hearsay.base.exit_codes import ExitCode
 
         if code != ExitCode.ENVIRONMENT:
-            _tell(f"hearsay: cannot write to standard output: {error.strerror}")
+            _print_errors(f"hearsay: cannot write to standard output: {error.strerror}")
         code = ExitCode.ENVIRONMENT
-        discard(sys.stdout.fileno())
-    last_resort = threading.Timer(ENDING_MAX_S, os._exit, (code,))
-    last_resort.daemon = True
-    last_resort.start()
+        redirect_to_devnull(sys.stdout.fileno())
+    watchdog = threading.Timer(EXIT_TIMEOUT_S, os._exit, (code,))
+    watchdog.daemon = True
+    watchdog.start()
     sys.exit(code)

@@ -13,16 +13,21 @@ from typing import Final
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import did_you_mean
-from hearsay.cli.markdown import Page
+from hearsay.cli.markdown import MarkdownPage
 from hearsay.cli.terminal import Terminal, print_columns, print_text
 
 _PACKAGE: Final = Path(__file__).parents[1]
-_FILES: Final = ("docs/store/*.py", "docs/findings/*.py", "examples/**/*", "campaigns/*.toml")
+_EXAMPLE_GLOBS: Final = (
+    "docs/store/*.py",
+    "docs/findings/*.py",
+    "examples/**/*",
+    "campaigns/*.toml",
+)
 _DIRECTIVE: Final = re.compile(r"^::: (\S+)(\n +.*)*", re.MULTILINE)
 """A line with its options, in place of which the web site shows a name's documentation."""
 
 
-def home() -> Path:
+def manual_root() -> Path:
     """Return the folder with docs/ and examples/: in a wheel (see setup.py), or a checkout."""
     shipped = _PACKAGE / "manual"
     return shipped if shipped.is_dir() else _PACKAGE.parent
@@ -30,14 +35,14 @@ def home() -> Path:
 
 def pages() -> dict[str, Path]:
     """Return the pages by their names, such as "faults" and "databases/etcd"; the index first."""
-    folder = home() / "docs"
+    folder = manual_root() / "docs"
     found = sorted(folder.rglob("*.md"), key=lambda it: (it.parent, it.stem != "index", it.stem))
     return {path.relative_to(folder).with_suffix("").as_posix(): path for path in found}
 
 
 def examples() -> list[Path]:
     """Return the files that come with the pages."""
-    found = sorted(path for pattern in _FILES for path in home().glob(pattern))
+    found = sorted(path for pattern in _EXAMPLE_GLOBS for path in manual_root().glob(pattern))
     return [path for path in found if path.is_file() and "__pycache__" not in path.parts]
 
 
@@ -48,22 +53,25 @@ def find_page(name: str) -> Path:
         BadInput: There is none.
     """
     known = pages() | {
-        path.relative_to(home()).as_posix().removeprefix("docs/"): path for path in examples()
+        path.relative_to(manual_root()).as_posix().removeprefix("docs/"): path
+        for path in examples()
     }
-    wanted = re.sub(r"^(\.\.?/)*(docs/)?|/?(\.md)?(#.*)?$", "", name)
-    namesakes = [each for each in known if each.endswith(f"/{wanted}")]
-    for each in (wanted, f"{wanted}/index", *namesakes):
+    normalized = re.sub(r"^(\.\.?/)*(docs/)?|/?(\.md)?(#.*)?$", "", name)
+    suffix_matches = [each for each in known if each.endswith(f"/{normalized}")]
+    for each in (normalized, f"{normalized}/index", *suffix_matches):
         if each in known:
             return known[each]
-    advice = f"{did_you_mean(wanted, known)} 'hearsay docs' lists all"
-    raise BadInput(f"there is no page {name!r}; {advice.lstrip()}")
+    hint = f"{did_you_mean(normalized, known)} 'hearsay docs' lists all"
+    raise BadInput(f"there is no page {name!r}; {hint.lstrip()}")
 
 
 def list_pages() -> ExitCode:
     """Print the name and title of each page."""
     print_columns((name, _title(path)) for name, path in pages().items())
     print_text("\n'hearsay docs PAGE' shows a page; 'hearsay docs examples/run.py' an example.")
-    print_text(f"The folders docs/, examples/ and campaigns/ that pages name are in {home()}")
+    print_text(
+        f"The folders docs/, examples/ and campaigns/ that pages name are in {manual_root()}"
+    )
     return ExitCode.VALID
 
 
@@ -71,25 +79,25 @@ def show_page(name: str) -> ExitCode:
     """Print a page: laid out in a terminal, and as it is in a pipe."""
     path = find_page(name)
     console = Terminal()
-    text = _DIRECTIVE.sub(lambda found: _entry(found[1]), path.read_text(encoding="utf-8"))
+    text = _DIRECTIVE.sub(lambda found: _api_entry(found[1]), path.read_text(encoding="utf-8"))
     if path.suffix == ".md" and console.is_terminal:
-        console.print(Page(text), soft_wrap=False)
+        console.print(MarkdownPage(text), soft_wrap=False)
     else:
         sys.stdout.write(text)
     return ExitCode.VALID
 
 
-def _entry(name: str) -> str:
+def _api_entry(name: str) -> str:
     """Return a list item for a public name: its parameters, and how its docstring begins."""
-    thing = resolve_name(name)
+    obj = resolve_name(name)
     call = ""
-    if not (callable(thing) or inspect.ismodule(thing)):  # A constant has its type's docstring.
-        return f"- `{name} = {thing}`"
-    if inspect.isfunction(thing) or is_dataclass(thing) or hasattr(thing, "__struct_fields__"):
-        public = (it for it in inspect.signature(thing).parameters.values() if it.name[0] != "_")
+    if not (callable(obj) or inspect.ismodule(obj)):  # A constant has its type's docstring.
+        return f"- `{name} = {obj}`"
+    if inspect.isfunction(obj) or is_dataclass(obj) or hasattr(obj, "__struct_fields__"):
+        public = (it for it in inspect.signature(obj).parameters.values() if it.name[0] != "_")
         bare = inspect.Signature([it.replace(annotation=it.empty) for it in public])
         call = re.sub("<.*?>", "...", str(bare))
-    summary = " ".join((thing.__doc__ or "").partition("\n\n")[0].split())
+    summary = " ".join((obj.__doc__ or "").partition("\n\n")[0].split())
     return f"- `{name}{call}` {summary}".rstrip()
 
 

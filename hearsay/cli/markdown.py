@@ -10,11 +10,11 @@ from rich.markdown import Markdown, TableElement
 from rich.table import Table
 
 _LINK: Final = re.compile(r"\[([^\[\]]+)\]\((?:\.\./)*([\w/-]+\.\w+|(?=#))(?:#[^)]*)?\)")
-_TERMS: Final = ("", "glossary.md", "reference.md")
+_UNEXPANDED_LINKS: Final = ("", "glossary.md", "reference.md")
 """Links to these pages, or within a page, are too many to spell out."""
 
 
-class _WholeTable(TableElement):
+class _FoldingTable(TableElement):
     """A table that folds a word which is wider than its column; rich would drop its end."""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
@@ -25,18 +25,18 @@ class _WholeTable(TableElement):
             yield table
 
 
-class Page(Markdown):
+class MarkdownPage(Markdown):
     """A page in the terminal's own colours, with the targets of its links spelled out."""
 
-    elements = Markdown.elements | {"table_open": _WholeTable}
+    elements = Markdown.elements | {"table_open": _FoldingTable}
 
     def __init__(self, text: str) -> None:
-        super().__init__(_LINK.sub(_spell_link, text), code_theme="ansi_dark", hyperlinks=False)
+        super().__init__(_LINK.sub(_expand_link, text), code_theme="ansi_dark", hyperlinks=False)
 
 
-def _spell_link(link: re.Match[str]) -> str:
+def _expand_link(link: re.Match[str]) -> str:
     text, file = link.groups()
-    if file in _TERMS or file in text:
+    if file in _UNEXPANDED_LINKS or file in text:
         return text
     page = file.removesuffix(".md")
     return f"{text} ({file})" if page == file else f"{text} (`hearsay docs {page}`)"

@@ -10,11 +10,11 @@ from typing import Annotated, Any, TypeAlias
 import typer
 
 from hearsay.cli.completion import (
-    OF_OPTIONS,
+    OPTION_COMPLETERS,
     complete_run,
     complete_system,
     complete_workload,
-    one_of,
+    completer_for,
 )
 from hearsay.cli.help import (
     DELETING,
@@ -28,9 +28,9 @@ from hearsay.runs.options import CHECKING, DURATION, OPTIONS, RunOption
 EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."
 
 
-def duration_option(*flags: str, **declared: Any) -> Any:
+def duration_option(*flags: str, **kwargs: Any) -> Any:
     """Declare an option that takes "30s" or "5m"; the command gets a number in its unit."""
-    return typer.Option(*flags, **declared, metavar=DURATION, parser=str, callback=_read_duration)
+    return typer.Option(*flags, **kwargs, metavar=DURATION, parser=str, callback=_read_duration)
 
 
 def _read_duration(param: typer.CallbackParam, value: str | None) -> float | None:
@@ -82,7 +82,7 @@ ModelOption = Annotated[
     typer.Option(
         help="Kind of object that the file is about, such as cas-register, queue, set or "
         "mutex; or your own, as FILE.py:NAME.",
-        autocompletion=one_of("checker.models.catalogue:MODELS"),
+        autocompletion=completer_for("checker.models.catalogue:MODELS"),
         rich_help_panel=CHECKING,
     ),
 ]
@@ -110,7 +110,7 @@ FormatOption = Annotated[
         "--format",
         help="Format of the file, such as journal, jepsen-edn or porcupine-log ('hearsay "
         "docs histories' lists all); detected by default.",
-        autocompletion=one_of("histories.formats.read:FORMATS"),
+        autocompletion=completer_for("histories.formats.read:FORMATS"),
         rich_help_panel=READING,
     ),
 ]
@@ -118,7 +118,7 @@ TimeUnitOption = Annotated[
     str | None,
     typer.Option(
         help="Unit of the times in the file: s, ms, us or ns; guessed by default.",
-        autocompletion=one_of("histories.quantities:UNITS"),
+        autocompletion=completer_for("histories.quantities:UNITS"),
         metavar="UNIT",
         rich_help_panel=READING,
     ),
@@ -139,7 +139,7 @@ ConsistencyOption = Annotated[
         help="Guarantee to check. For single objects: linearizable (the default), sequential, "
         "regular, safe, monotonic-reads or bounded-staleness. For transactions: "
         "strict-serializable (the default) or another level; these can be given several times.",
-        autocompletion=OF_OPTIONS["consistency-model"],
+        autocompletion=OPTION_COMPLETERS["consistency-model"],
         metavar="MODEL",
         rich_help_panel=CHECKING,
     ),
@@ -241,7 +241,7 @@ OptionsOption = Annotated[
         metavar=OPTIONS["option"].metavar, help=OPTIONS["option"].help, rich_help_panel=CHECKING
     ),
 ]
-STORE = Path("runs")
+DEFAULT_STORE = Path("runs")
 
 Command: TypeAlias = Callable[..., None]
 
@@ -264,35 +264,35 @@ def takes_run_options(*, live: bool, randomized: bool = False) -> Callable[[Comm
             if live or not (option.only_live or option.name == "seed")
         ]
 
-        def called(**values: Any) -> None:
+        def wrapper(**values: Any) -> None:
             command({one.name: values.pop(one.name) for one in shared}, **values)
 
-        called.__name__, called.__doc__ = command.__name__, command.__doc__
-        called.__signature__ = inspect.Signature([*shared, *own])  # type: ignore[attr-defined]
-        return called
+        wrapper.__name__, wrapper.__doc__ = command.__name__, command.__doc__
+        wrapper.__signature__ = inspect.Signature([*shared, *own])  # type: ignore[attr-defined]
+        return wrapper
 
     return wrap
 
 
 def _parameter(option: RunOption, *, has_default: bool) -> inspect.Parameter:
     # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
-    described = option.help
+    help_text = option.help
     if has_default and option.default:
         unit = option.unit.strip() if option.metavar == DURATION else ""
-        described += f" [default: {option.format_value(option.default)}{unit}]"
-    # Typer takes no unions; ``read_options`` parses the text.
-    typed_as = str if option.typed_as in (int | str, float | str) else option.typed_as
-    kind = bool if option.type is bool else typed_as | None
-    shown = typer.Option(
+        help_text += f" [default: {option.format_value(option.default)}{unit}]"
+    # Typer takes no unions; ``parse_options`` parses the text.
+    cli_type = str if option.input_type in (int | str, float | str) else option.input_type
+    kind = bool if option.type is bool else cli_type | None
+    option_info = typer.Option(
         f"--{option.name}",
         metavar=option.metavar,
-        help=described,
+        help=help_text,
         rich_help_panel=option.group,
-        autocompletion=OF_OPTIONS.get(option.name),
+        autocompletion=OPTION_COMPLETERS.get(option.name),
     )
     return inspect.Parameter(
         option.identifier,
         inspect.Parameter.KEYWORD_ONLY,
         default=None,
-        annotation=Annotated[kind, shown],
+        annotation=Annotated[kind, option_info],
     )

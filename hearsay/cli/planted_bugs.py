@@ -10,7 +10,7 @@ from hearsay.report.text import (
     COLOURS,
 )
 from hearsay.runs.system_table import BUILT_IN, bugs_of
-from hearsay.runs.verdict_file import word
+from hearsay.runs.verdict_file import verdict_name
 
 
 def list_bugs(console: Console) -> ExitCode:
@@ -20,18 +20,18 @@ def list_bugs(console: Console) -> ExitCode:
     return ExitCode.VALID
 
 
-def style_verdict(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
-    """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
+def style_verdict(verdict: Verdict, message: str, bug: str | None) -> tuple[str, str]:
+    """Return (text, rich style) for printing ``verdict``; ``message`` is its one-line summary.
 
     A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
     says what triggers the bug, and has the colour of an inconclusive verdict.
     """
     if bug is None or not isinstance(verdict, Valid):
-        return said, f"bold {COLOURS[word(verdict)]}"
-    return f"{unseen(bug)}\n{said}", COLOURS["inconclusive"]
+        return message, f"bold {COLOURS[verdict_name(verdict)]}"
+    return f"{describe_missed_bug(bug)}\n{message}", COLOURS["inconclusive"]
 
 
-def unseen(bug: str, where: str = "this run") -> str:
+def describe_missed_bug(bug: str, where: str = "this run") -> str:
     """Return a message that says that a planted bug went undetected, and what triggers it.
 
     ``where`` names the runs that missed it, such as "any of these runs".

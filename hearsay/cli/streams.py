@@ -12,24 +12,24 @@ import sys
 from typing import Any, TextIO
 
 
-class _Outlet(io.FileIO):
-    """A file that drops what is written to it, once a write has raised ``harmless``."""
+class _PipeSafeFile(io.FileIO):
+    """A file that drops what is written to it, once a write has raised ``ignored_error``."""
 
-    def __init__(self, descriptor: int, harmless: type[OSError]) -> None:
-        super().__init__(descriptor, "w", closefd=False)
-        self._harmless = harmless
-        self.is_unread = False
+    def __init__(self, fd: int, ignored_error: type[OSError]) -> None:
+        super().__init__(fd, "w", closefd=False)
+        self._ignored_error = ignored_error
+        self.is_broken = False
 
     def write(self, data: Any, /) -> int:
         try:
             return super().write(data)
-        except self._harmless:
-            self.is_unread = True
-            discard(self.fileno())  # Child processes inherit the descriptor.
+        except self._ignored_error:
+            self.is_broken = True
+            redirect_to_devnull(self.fileno())  # Child processes inherit the descriptor.
             return super().write(data)
 
 
-def outlive_readers() -> None:
+def ignore_broken_pipes() -> None:
     """Replace the process's own standard output and error; leave redirected ones alone."""
     if sys.stdout is sys.__stdout__:
         sys.stdout = _reopen(1, sys.stdout, ConnectionError)
@@ -37,26 +37,26 @@ def outlive_readers() -> None:
         sys.stderr = _reopen(2, sys.stderr, OSError)  # There is no place to report its failure.
 
 
-def is_unread() -> bool:
+def is_stdout_broken() -> bool:
     """Return whether the reader of standard output has left, so that endless output can end."""
-    outlet = getattr(getattr(sys.stdout, "buffer", None), "raw", None)
-    return isinstance(outlet, _Outlet) and outlet.is_unread
+    raw = getattr(getattr(sys.stdout, "buffer", None), "raw", None)
+    return isinstance(raw, _PipeSafeFile) and raw.is_broken
 
 
-def discard(descriptor: int) -> None:
-    """Send all further output on ``descriptor`` to nowhere."""
-    nowhere = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(nowhere, descriptor)
-    os.set_inheritable(descriptor, True)
-    if nowhere != descriptor:
-        os.close(nowhere)
+def redirect_to_devnull(fd: int) -> None:
+    """Send all further output on ``fd`` to nowhere."""
+    devnull = os.open(os.devnull, os.O_WRONLY)
+    os.dup2(devnull, fd)
+    os.set_inheritable(fd, True)
+    if devnull != fd:
+        os.close(devnull)
 
 
-def _reopen(descriptor: int, old: TextIO | None, harmless: type[OSError]) -> TextIO:
+def _reopen(fd: int, old: TextIO | None, ignored_error: type[OSError]) -> TextIO:
     if old is None:  # It was closed, as by ">&-". The next file to be opened would take its place.
-        discard(descriptor)
+        redirect_to_devnull(fd)
     return io.TextIOWrapper(
-        io.BufferedWriter(_Outlet(descriptor, harmless)),
+        io.BufferedWriter(_PipeSafeFile(fd, ignored_error)),
         encoding=getattr(old, "encoding", "utf-8"),
         errors=getattr(old, "errors", "replace"),
         line_buffering=any(getattr(old, it, False) for it in ("line_buffering", "write_through")),

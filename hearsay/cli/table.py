@@ -17,11 +17,11 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 from hearsay.report.wrapping import wrap
 
 _GAP: Final = 2
-_ROOM_MIN: Final = 24
+_WRAP_WIDTH_MIN: Final = 24
 """A cell wraps in its column only if the column has this many characters."""
 
 
@@ -46,7 +46,7 @@ def table_lines(table: Table, width: int) -> Iterator[Text]:
 
 
 def _cell(cell: object) -> Text:
-    return Text(visible(str(cell)), cell.style if isinstance(cell, Text) else "")
+    return Text(printable(str(cell)), cell.style if isinstance(cell, Text) else "")
 
 
 def _aligned(column: list[Text], justify: str) -> list[Text]:
@@ -65,17 +65,17 @@ def _row_lines(
     for cell, name, start in zip(cells, names, starts, strict=True):
         if not cell.plain.strip():
             continue
-        room = width - start
-        wraps = start == starts[-1] and room >= _ROOM_MIN
-        first, *rest = wrap(cell.plain, room, hang=0) if wraps else [cell.plain]
-        if not start or (not below and max(map(cell_len, (name, first, *rest))) <= room):
+        available = width - start
+        wraps = start == starts[-1] and available >= _WRAP_WIDTH_MIN
+        first, *rest = wrap(cell.plain, available, indent=0) if wraps else [cell.plain]
+        if not start or (not below and max(map(cell_len, (name, first, *rest))) <= available):
             line.append(" " * (start - line.cell_len)).append(first, cell.style)
             below += (Text(" " * start).append(row, cell.style) for row in rest)
             continue
-        said = f"  {name}{': ' if name else ''}{cell.plain.strip()}"
-        if name and len(below) == 1 and below[-1].cell_len + cell_len(said) <= width:
-            below[-1].append(said, cell.style)
+        labelled = f"  {name}{': ' if name else ''}{cell.plain.strip()}"
+        if name and len(below) == 1 and below[-1].cell_len + cell_len(labelled) <= width:
+            below[-1].append(labelled, cell.style)
         else:
-            below += (Text(row, cell.style) for row in wrap(said, width))
+            below += (Text(row, cell.style) for row in wrap(labelled, width))
     yield line
     yield from below

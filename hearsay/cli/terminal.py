@@ -18,10 +18,10 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.cli.table import table_lines
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 from hearsay.report.wrapping import wrap
 
-WIDTH_OF_FILES: Final = 1_000
+NON_TTY_WIDTH: Final = 1_000
 """The width of a console that writes to a file or pipe, and wraps nothing."""
 
 _WIDTH_OF_SCREENS: Final = 120
@@ -41,21 +41,21 @@ class Terminal(Console):
             stderr=stderr, quiet=quiet, markup=False, emoji=False, highlight=False, soft_wrap=True
         )
         if not self._width:  # Rich takes it from $COLUMNS.
-            self._width = None if self.file.isatty() else WIDTH_OF_FILES
+            self._width = None if self.file.isatty() else NON_TTY_WIDTH
 
     def print(self, *objects: Any, **options: Any) -> None:
         """Print as rich does, but lay out strings and tables for the width of the console."""
         super().print(*map(self.lay_out, objects), **options)
 
-    def lay_out(self, printed: RenderableType) -> RenderableType:
+    def lay_out(self, renderable: RenderableType) -> RenderableType:
         """Return a string or table in lines that fit the console; anything else as it is."""
-        width = self.width if self.width < WIDTH_OF_FILES else sys.maxsize
-        if isinstance(printed, Table):
-            return Text("\n").join(table_lines(printed, width))
-        if isinstance(printed, str):
-            lines = map(visible, printed.expandtabs().split("\n"))
+        width = self.width if self.width < NON_TTY_WIDTH else sys.maxsize
+        if isinstance(renderable, Table):
+            return Text("\n").join(table_lines(renderable, width))
+        if isinstance(renderable, str):
+            lines = map(printable, renderable.expandtabs().split("\n"))
             return "\n".join(row for line in lines for row in wrap(line, width))
-        return printed
+        return renderable
 
     def render(
         self, renderable: RenderableType, options: ConsoleOptions | None = None
@@ -65,7 +65,7 @@ class Terminal(Console):
             if segment.control or segment.text.isprintable():
                 yield segment
             else:
-                yield segment._replace(text="\n".join(map(visible, segment.text.split("\n"))))
+                yield segment._replace(text="\n".join(map(printable, segment.text.split("\n"))))
 
 
 def print_text(text: str = "") -> None:
@@ -89,10 +89,10 @@ def print_columns(rows: Iterable[Sequence[str]]) -> None:
 
 def print_json(text: str) -> None:
     """Print JSON text, replacing unprintable characters other than newlines by JSON escapes."""
-    plain = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
-    print(text if text.isprintable() else "".join(plain))
+    escaped = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
+    print(text if text.isprintable() else "".join(escaped))
 
 
 def print_error(line: str) -> None:
     """Print one message to standard error."""
-    Terminal(stderr=True).print(visible(line))
+    Terminal(stderr=True).print(printable(line))

@@ -11,29 +11,29 @@ from typing import Final
 
 from hearsay.library.progress import CheckProgress
 
-PATIENCE_S: Final = 1.0
+BAR_DELAY_S: Final = 1.0
 """Seconds before the progress bar appears; shorter work needs none."""
 
-EXPLAINING: Final = "Invalid; searching for the smallest evidence"
+EXPLAINING_MESSAGE: Final = "Invalid; searching for the smallest evidence"
 
 
 @contextmanager
-def waiting(path: Path | None = None) -> Iterator[CheckProgress]:
+def show_progress(path: Path | None = None) -> Iterator[CheckProgress]:
     """Show a progress bar while the context lasts, if standard error is a terminal.
 
     ``path`` is the history file that is read, if any.
     """
     if not sys.stderr.isatty():
-        lines = _Lines()
+        progress = _PlainProgress()
         try:
-            yield lines
+            yield progress
         finally:
-            lines.timer.cancel()
+            progress.timer.cancel()
         return
     from hearsay.cli.bar import ProgressBar
 
-    bar = ProgressBar(path, EXPLAINING)
-    timer = Timer(PATIENCE_S, bar.progress.start)
+    bar = ProgressBar(path, EXPLAINING_MESSAGE)
+    timer = Timer(BAR_DELAY_S, bar.progress.start)
     timer.start()
     try:
         yield bar
@@ -44,12 +44,14 @@ def waiting(path: Path | None = None) -> Iterator[CheckProgress]:
             bar.progress.stop()
 
 
-class _Lines(CheckProgress):
+class _PlainProgress(CheckProgress):
     """The listener for a file or pipe. It only says the verdict, if the evidence takes long."""
 
     def __init__(self) -> None:
-        self.timer = Timer(PATIENCE_S, print, (EXPLAINING,), {"file": sys.stderr, "flush": True})
+        self.timer = Timer(
+            BAR_DELAY_S, print, (EXPLAINING_MESSAGE,), {"file": sys.stderr, "flush": True}
+        )
 
-    def explaining(self) -> None:
+    def on_explain(self) -> None:
         if self.timer.ident is None:
             self.timer.start()

@@ -23,10 +23,10 @@ class WriteEvent(Struct, frozen=True):
 
 
 class OpenClient(Struct, frozen=True):
-    """Open a client for a new process; ``contact`` is the index of the node to try first."""
+    """Open a client for a new process; ``node_index`` is the index of the node to try first."""
 
     process: ProcessId
-    contact: int
+    node_index: int
 
 
 class CloseClient(Struct, frozen=True):
@@ -49,12 +49,12 @@ class Inject(Struct, frozen=True):
 
 
 class Undo(Struct, frozen=True):
-    """Undo a fault, then call ``Driver.undone``; pass any error to ``Driver.record_note``."""
+    """Undo a fault, then call ``Driver.record_undo``; pass any error to ``Driver.record_note``."""
 
     fault: int
 
 
-class Hurry(Struct, frozen=True):
+class ExpediteUndo(Struct, frozen=True):
     """Let the ``Undo`` that is under way return without waiting for the nodes that it starts."""
 
 
@@ -82,9 +82,9 @@ class WaitUntil(Struct, frozen=True):
 
 
 class Finished(Struct, frozen=True):
-    """The run is over; ``problem`` says why it is incomplete ("interrupted"), if it is."""
+    """The run is over; ``abort_reason`` says why it is incomplete ("interrupted"), if it is."""
 
-    problem: str | None
+    abort_reason: str | None
 
 
 Effect: TypeAlias = (
@@ -94,7 +94,7 @@ Effect: TypeAlias = (
     | Dispatch
     | Inject
     | Undo
-    | Hurry
+    | ExpediteUndo
     | HealCluster
     | ProbeConnectivity
     | AwaitSettled

@@ -10,15 +10,15 @@ from typing import Final
 from msgspec import UNSET, structs
 
 from hearsay.base.names import Nanos
-from hearsay.driver.effects import Hurry, Inject, Undo
-from hearsay.driver.fault_times import FaultTime, FaultTimes
+from hearsay.driver.effects import ExpediteUndo, Inject, Undo
+from hearsay.driver.fault_times import FaultQueue, FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
-from hearsay.driver.pacing import Pacer, Reactions
+from hearsay.driver.pacing import FailoverTracker, Pacer
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
 from hearsay.histories.op import FOREVER
 
-LATE_MAX: Final = Nanos(2_000_000_000)
+LATENESS_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
 
 SHIFT_MAX: Final = Nanos(1_500_000_000)
@@ -31,23 +31,23 @@ class FaultScheduler:
     In the methods, ``next_op`` is the number that the next operation gets in the journal.
 
     Attributes:
-        start: The start of the run, from which ``times``, ``reactions`` and the pacer count.  All
+        start: The start of the run, from which ``queue``, ``failover`` and the pacer count.  All
             other times are those of the driver's clock.
     """
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
         nodes = [f"n{number}" for number in range(options.nodes_count)]
-        self.reactions = Reactions(nodes, awaits_failover=options.awaits_failover)
+        self.failover = FailoverTracker(nodes, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
         if options.keeps_durations or any(fault.waits or fault.holds for fault in faults):
-            self._pacer = Pacer(faults, self.reactions, options)
-        self.times = FaultTimes(() if self._pacer else faults)
+            self._pacer = Pacer(faults, self.failover, options)
+        self.queue = FaultQueue(() if self._pacer else faults)
         self._faults = faults
         self._outbox = outbox
-        self._pending: Inject | Undo | Hurry | None = None
-        """The step of the nemesis that is under way; ``Hurry`` stands for a hurried ``Undo``."""
-        self._pending_ends = Nanos(0)
+        self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
+        """The step of the nemesis that is under way; ``ExpediteUndo`` stands for a hurried ``Undo``."""
+        self._pending_undo_at = Nanos(0)
         """The time at which the fault of the latest ``Inject`` is to be undone."""
         self._undo_due: list[tuple[Nanos, int]] = []
 
@@ -62,106 +62,106 @@ class FaultScheduler:
 
     def next_due(self) -> Nanos:
         """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
-        due = min(self.times.next_due(), self._pacer.next_time() if self._pacer else FOREVER)
+        due = min(self.queue.next_due_ns(), self._pacer.next_due_ns() if self._pacer else FOREVER)
         return Nanos(self.start + due)
 
     def next_times(self) -> list[Nanos]:
         """Return the times at which ``undo_and_inject`` may have something to do."""
-        times = [Nanos(self.start + time) for time in self.times.next_times()]
+        times = [Nanos(self.start + time) for time in self.queue.wakeups_ns()]
         if self._undo_due:
             times.append(self._undo_due[0][0])
         if self._pacer is not None:
-            times.append(Nanos(self.start + self._pacer.next_time()))
+            times.append(Nanos(self.start + self._pacer.next_due_ns()))
         return times
 
     def undo_and_inject(self, now: Nanos) -> None:
         """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress."""
-        elapsed = now - self.start
-        for number, why in self.times.given_up(elapsed):
-            self._miss(number, why, now)
-        while self._pending is None:
+        elapsed_ns = now - self.start
+        for number, reason in self.queue.pop_expired(elapsed_ns):
+            self._journal_miss(number, reason, now)
+        while self._nemesis_step is None:
             if self._undo_due and self._undo_due[0][0] <= now:
                 number = heapq.heappop(self._undo_due)[1]
-                self.times.release(number, elapsed)
-                self._begin(Undo(number))
-            elif (due := self.times.take(elapsed)) is not None:
+                self.queue.arm_repetition(number, elapsed_ns)
+                self._start_nemesis_step(Undo(number))
+            elif (due := self.queue.pop_due(elapsed_ns)) is not None:
                 self._inject(*due, now)
-            elif self._pacer is not None and (step := self._pacer.take(elapsed)) is not None:
+            elif self._pacer is not None and (step := self._pacer.pop_due(elapsed_ns)) is not None:
                 number, begins = step
                 if begins:
-                    self.times.add(replace(self._faults[number], at=Nanos(elapsed)))
+                    self.queue.add(replace(self._faults[number], at=Nanos(elapsed_ns)))
                 else:
                     self._stop_holding(number, now)
-                    self._begin(Undo(number))
+                    self._start_nemesis_step(Undo(number))
             else:
                 return
-        if isinstance(self._pending, Undo) and self.times.is_urgent(elapsed):
-            self._begin(Hurry())
+        if isinstance(self._nemesis_step, Undo) and self.queue.has_triggered_due(elapsed_ns):
+            self._start_nemesis_step(ExpediteUndo())
 
     def finish_step(self) -> None:
         """Record that the nemesis is free for its next step."""
-        self._pending = None
+        self._nemesis_step = None
 
     def record_injection(self, began: FaultBegan, next_op: int) -> None:
         fault = began.fault
-        elapsed = began.time - self.start
-        self.reactions.record_fault(began)
-        self.reactions.restart(elapsed, next_op)
+        elapsed_ns = began.time - self.start
+        self.failover.record_fault(began)
+        self.failover.reset(elapsed_ns, next_op)
         if not self._faults[fault].holds:
-            heapq.heappush(self._undo_due, (self._pending_ends, fault))
-        if (cause := self.times.causes.get(fault)) is not None:
+            heapq.heappush(self._undo_due, (self._pending_undo_at, fault))
+        if (cause := self.queue.trigger_events.get(fault)) is not None:
             event, time = cause
-            ago_ms = (elapsed - time) / 1e6
+            ago_ms = (elapsed_ns - time) / 1e6
             details = (f"{ago_ms:.0f} ms after {event.describe()}", began.detail)
             began = structs.replace(began, detail="; ".join(filter(None, details)))
         self._outbox.journal(began)
 
-    def record_miss(self, fault: int, why: str, now: Nanos) -> None:
-        self._miss(fault, why, now)
-        self.times.release(fault, now - self.start)
+    def record_miss(self, fault: int, reason: str, now: Nanos) -> None:
+        self._journal_miss(fault, reason, now)
+        self.queue.arm_repetition(fault, now - self.start)
 
     def record_end(
         self, fault: int, evidence: str, effect: bool | None, now: Nanos, next_op: int
     ) -> None:
-        del self.reactions.active[fault]
-        self.reactions.restart(now - self.start, next_op)
+        del self.failover.active[fault]
+        self.failover.reset(now - self.start, next_op)
         ended = FaultEnded(time=now, fault=fault, evidence=evidence, effect=effect)
-        successor = self.reactions.successors.get(fault, UNSET)
-        failover_ns = self.reactions.failovers_ns.get(fault, UNSET)
+        successor = self.failover.successors.get(fault, UNSET)
+        failover_ns = self.failover.failovers_ns.get(fault, UNSET)
         self._outbox.journal(structs.replace(ended, successor=successor, failover_ns=failover_ns))
 
-    def postpone(self, later: Callable[[Nanos], Nanos]) -> None:
-        """Move each time of the schedule to ``later(time)``."""
-        self.start = later(self.start)
-        self._pending_ends = later(self._pending_ends)
-        self._undo_due = [(later(time), fault) for time, fault in self._undo_due]
+    def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
+        """Move each time of the schedule to ``postponed(time)``."""
+        self.start = postponed(self.start)
+        self._pending_undo_at = postponed(self._pending_undo_at)
+        self._undo_due = [(postponed(time), fault) for time, fault in self._undo_due]
 
     def end_main_phase(self, now: Nanos) -> None:
         """Fix the durations of the active faults, and journal why the rest never began."""
-        for fault in self.reactions.active:
+        for fault in self.failover.active:
             self._stop_holding(fault, now)
-        for fault, why in self.times.rest(now - self.start):
-            self._miss(fault, why, now)
+        for fault, reason in self.queue.drain(now - self.start):
+            self._journal_miss(fault, reason, now)
 
     def _stop_holding(self, number: int, now: Nanos) -> None:
         """Give a fault that awaits a reaction the duration that it has had."""
-        if (fault := self.times.faults[number]).holds:
+        if (fault := self.queue.faults[number]).holds:
             duration = Nanos(now - self.start - fault.at)
-            self.times.faults[number] = replace(fault, duration=duration, holds=False)
+            self.queue.faults[number] = replace(fault, duration=duration, holds=False)
 
     def _inject(self, at: Nanos, number: int, now: Nanos) -> None:
         duration = self._faults[number].duration
         if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
             at = Nanos(min(now - self.start, at + SHIFT_MAX))
-        if now >= self.start + at + (duration or LATE_MAX):
+        if now >= self.start + at + (duration or LATENESS_MAX):
             self.record_miss(number, "skipped: the previous fault took too long", now)
         else:
-            self._pending_ends = Nanos(self.start + at + duration)
-            self._begin(Inject(number))
+            self._pending_undo_at = Nanos(self.start + at + duration)
+            self._start_nemesis_step(Inject(number))
 
-    def _begin(self, step: Inject | Undo | Hurry) -> None:
-        self._pending = step
+    def _start_nemesis_step(self, step: Inject | Undo | ExpediteUndo) -> None:
+        self._nemesis_step = step
         self._outbox.add(step)
 
-    def _miss(self, fault: int, why: str, now: Nanos) -> None:
-        self._outbox.journal(Note(time=now, text=why, fault=fault))
+    def _journal_miss(self, fault: int, reason: str, now: Nanos) -> None:
+        self._outbox.journal(Note(time=now, text=reason, fault=fault))

@@ -30,9 +30,9 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
         super().__init__()
         self._deadlines: deque[tuple[ProcessId, CallInFlight]] = deque()
 
-    def add(self, process: ProcessId, waiting: CallInFlight) -> None:
-        self[process] = waiting
-        self._deadlines.append((process, waiting))
+    def add(self, process: ProcessId, call: CallInFlight) -> None:
+        self[process] = call
+        self._deadlines.append((process, call))
 
     @property
     def next_deadline(self) -> Nanos | None:
@@ -42,10 +42,10 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
     def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
         """Yield the calls whose deadline has passed; forget the deadlines of completed calls."""
         while self._deadlines:
-            process, waiting = self._deadlines[0]
-            is_open = self.get(process) is waiting
-            if is_open and now < waiting.deadline:
+            process, call = self._deadlines[0]
+            is_pending = self.get(process) is call
+            if is_pending and now < call.deadline:
                 return
             self._deadlines.popleft()
-            if is_open:
-                yield process, waiting
+            if is_pending:
+                yield process, call

@@ -26,8 +26,8 @@ class DriverOptions:
         quiet: If not 0, the pause without calls before the final reads.
         final_max: Limit for the final reads.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
-        reaction_max: A paced fault waits at least this long for the system's reaction.
-        failover_max: If not 0, it may wait this long for a failover, even beyond ``time_limit``.
+        reaction_max_ns: A paced fault waits at least this long for the system's reaction.
+        failover_max_ns: If not 0, it may wait this long for a failover, even beyond ``time_limit``.
         awaits_failover: False if the system has no automatic failover.
         keeps_durations: True if a fault that begins late must still last as long as planned.
     """
@@ -40,8 +40,8 @@ class DriverOptions:
     quiet: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     final_max: Nanos = FINAL_MAX
     reconnect_ops: int = 0
-    reaction_max: int = 0
-    failover_max: int = 0
+    reaction_max_ns: int = 0
+    failover_max_ns: int = 0
     awaits_failover: bool = True
     keeps_durations: bool = False
 

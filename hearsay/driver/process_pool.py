@@ -33,7 +33,7 @@ class ProcessPool:
         self.first_node = 0
         self._options = options
         self._outbox = outbox
-        self._served = [0] * options.concurrency
+        self._calls_since_reconnect = [0] * options.concurrency
         self._all_busy_ns = 0
         self._all_busy_since = Nanos(0)
 
@@ -42,7 +42,7 @@ class ProcessPool:
         """Return the number that the next operation gets in the journal."""
         return len(self.calls)
 
-    def contact(self, process: ProcessId) -> int:
+    def node_index(self, process: ProcessId) -> int:
         """Return the number of the node that ``process`` contacts."""
         worker = process % self._options.concurrency
         return (self.first_node + worker) % self._options.nodes_count
@@ -59,7 +59,7 @@ class ProcessPool:
         """Replace all processes, which must be free, by ones at the nodes from ``first_node``."""
         self.first_node = first_node
         for _ in range(self._options.concurrency):
-            self._replace(self.free.popleft())
+            self._retire(self.free.popleft())
 
     def close_all(self) -> None:
         """Close all clients; no call may be in flight."""
@@ -84,30 +84,32 @@ class ProcessPool:
         if not self.free:
             self._all_busy_ns += now - self._all_busy_since
         self._outbox.journal(Completed(time=now, op=op, process=process, outcome=outcome))
-        if isinstance(outcome, Indeterminate) or self._has_served(process):
-            self._replace(process)
+        if isinstance(outcome, Indeterminate) or self._count_toward_reconnect(process):
+            self._retire(process)
         else:
             self.free.append(process)
 
-    def postpone(self, later: Callable[[Nanos], Nanos]) -> None:
-        """Move each deadline to ``later(deadline)``."""
-        waiting = self.in_flight
+    def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
+        """Move each deadline to ``postponed(deadline)``."""
+        in_flight = self.in_flight
         self.in_flight = CallsInFlight()
-        for process, it in waiting.items():
-            self.in_flight.add(process, CallInFlight(it.op, it.call, later(it.deadline)))
+        for process, it in in_flight.items():
+            self.in_flight.add(process, CallInFlight(it.op, it.call, postponed(it.deadline)))
 
-    def _has_served(self, process: ProcessId) -> bool:
+    def _count_toward_reconnect(self, process: ProcessId) -> bool:
         """Count a completed call; return whether its worker is now due to reconnect."""
         if not self._options.reconnect_ops:
             return False
         worker = process % self._options.concurrency
-        self._served[worker] = (self._served[worker] + 1) % self._options.reconnect_ops
-        return self._served[worker] == 0
+        self._calls_since_reconnect[worker] = (
+            self._calls_since_reconnect[worker] + 1
+        ) % self._options.reconnect_ops
+        return self._calls_since_reconnect[worker] == 0
 
-    def _replace(self, process: ProcessId) -> None:
+    def _retire(self, process: ProcessId) -> None:
         self._outbox.add(CloseClient(process))
         self._open(ProcessId(process + self._options.concurrency))
 
     def _open(self, process: ProcessId) -> None:
-        self._outbox.add(OpenClient(process, self.contact(process)))
+        self._outbox.add(OpenClient(process, self.node_index(process)))
         self.free.append(process)

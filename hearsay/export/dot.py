@@ -14,11 +14,11 @@ from typing import Final
 
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_call, describe_outcome
+from hearsay.histories.notation import describe_call, describe_outcome, time_formatter_for
 from hearsay.histories.op import Op
 from hearsay.report.cycle_boxes import boxes_of
 from hearsay.report.cycles import names_in_cycle
-from hearsay.report.wording import abridger, elements_at_issue, visible
+from hearsay.report.wording import printable, relevant_elements, value_formatter
 
 TITLE_WIDTH: Final = 80
 
@@ -35,49 +35,49 @@ def dot(history: History, anomalies: Sequence[Anomaly]) -> Iterator[str]:
         yield f"  subgraph cluster_{number} {{"
         title = "\n".join(wrap(f"{anomaly.kind}: {anomaly.explanation}", TITLE_WIDTH))
         yield f"    label={_quoted(title)};"
-        lines = (_cycle if anomaly.cycle else _order)(number, anomaly, history)
+        lines = (_cycle_lines if anomaly.cycle else _realtime_lines)(number, anomaly, history)
         yield from (f"    {line}" for line in lines)
         yield "  }"
     yield "}"
 
 
-def _cycle(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
+def _cycle_lines(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
     """Yield a record with a field for each step of a transaction, and edges between the fields."""
     boxes = boxes_of(anomaly.cycle, history, names_in_cycle(anomaly))
     for box in boxes:
         # In a record, these signs divide the fields and name them.
         texts = (re.sub(r"[{}|<>]", r"\\\g<0>", _quoted(line)[1:-1]) for line in box.lines)
-        fields = "|".join(f"<s{place}> {text}" for place, text in enumerate(texts))
+        fields = "|".join(f"<s{index}> {text}" for index, text in enumerate(texts))
         yield f'a{number}_{box.edge.earlier} [shape=record, label="{fields}"];'
     for box, following in zip(boxes, [*boxes[1:], boxes[0]], strict=True):
         edge = box.edge
         label = _quoted(f"{edge.kind} {edge.key}".strip())
         style = f"color={_quoted(_COLOURS[edge.kind])}" if edge.kind in _COLOURS else "style=dashed"
         yield (
-            f"a{number}_{edge.earlier}:s{box.left} -> a{number}_{edge.later}:s{following.entered}"
+            f"a{number}_{edge.earlier}:s{box.out_line} -> a{number}_{edge.later}:s{following.in_line}"
             f" [label={label}, {style}, tooltip={_quoted(edge.why)}];"
         )
 
 
-def _order(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
+def _realtime_lines(number: int, anomaly: Anomaly, history: History) -> Iterator[str]:
     """Yield a node for each operation, and edges for their order in real time."""
     ops = [history.op(index) for index in anomaly.evidence]
-    clock = clock_for(ops)
-    elements = elements_at_issue(anomaly, history)
+    clock = time_formatter_for(ops)
+    elements = relevant_elements(anomaly, history)
     for op in ops:
         where = f" at {op.node}" if op.node else ""
-        answer = describe_outcome(op.call, op.outcome, abridger(op, elements))
+        answer = describe_outcome(op.call, op.outcome, value_formatter(op, elements))
         text = (
             f"op {op.index}, process {op.process}{where}\n{describe_call(op.call)}\n"
             f"{answer}\nfrom {clock(op.invoked)}"
         )
         colour = ", color=red, penwidth=2" if op.index == anomaly.culprit else ""
         yield f"a{number}_{op.index} [label={_quoted(text)}{colour}];"
-    for earlier, later in _immediately_before(ops):
+    for earlier, later in _realtime_edges(ops):
         yield f"a{number}_{earlier.index} -> a{number}_{later.index} [style=dashed, label=before];"
 
 
-def _immediately_before(ops: Sequence[Op]) -> Iterator[tuple[Op, Op]]:
+def _realtime_edges(ops: Sequence[Op]) -> Iterator[tuple[Op, Op]]:
     """Yield pairs of operations, the first of which ended before the second began.
 
     Pairs that follow from other pairs by transitivity are left out.
@@ -91,6 +91,6 @@ def _immediately_before(ops: Sequence[Op]) -> Iterator[tuple[Op, Op]]:
 
 
 def _quoted(text: str) -> str:
-    shown = "\n".join(map(visible, text.split("\n")))
+    shown = "\n".join(map(printable, text.split("\n")))
     escaped = shown.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
     return f'"{escaped}"'

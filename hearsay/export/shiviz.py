@@ -21,21 +21,21 @@ from hearsay.histories.cluster.trace import (
     Stopped,
 )
 from hearsay.histories.cluster.trace_text import describe_event
-from hearsay.histories.quantities import by_number
+from hearsay.histories.quantities import natural_key
 from hearsay.judging.messages import Arrow
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Step:
-    """One ShiViz event; ``arrow`` is its message's index in the list of all messages, if any."""
+class _ShivizEvent:
+    """One ShiViz event; ``message_index`` is its message's index in the list of all messages, if any."""
 
-    at: int
+    at_ns: int
     order: int
     host: str
     text: str
-    arrow: int | None = None
-    arrives: bool = False
+    message_index: int | None = None
+    is_receive: bool = False
 
 
 def shiviz(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
@@ -46,43 +46,49 @@ def shiviz(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -
     """
     clocks: dict[str, dict[str, int]] = {}
     sent: dict[int, dict[str, int]] = {}
-    for step in _steps(arrows, traces):
+    for step in _shiviz_events(arrows, traces):
         clock = clocks.setdefault(step.host, {})
-        if step.arrives and step.arrow is not None:
-            for host, count in sent[step.arrow].items():
+        if step.is_receive and step.message_index is not None:
+            for host, count in sent[step.message_index].items():
                 clock[host] = max(clock.get(host, 0), count)
         clock[step.host] = clock.get(step.host, 0) + 1
-        if not step.arrives and step.arrow is not None:
-            sent[step.arrow] = dict(clock)
+        if not step.is_receive and step.message_index is not None:
+            sent[step.message_index] = dict(clock)
         yield f"{step.host} {json.dumps(clock, sort_keys=True)}"
-        yield f"{step.at / 1e9:.6f} s {visible(step.text)}"
+        yield f"{step.at_ns / 1e9:.6f} s {printable(step.text)}"
 
 
-def _steps(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[_Step]:
+def _shiviz_events(
+    arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]
+) -> Iterator[_ShivizEvent]:
     """Yield all events in an order in which no message arrives before it was sent."""
-    steps: list[_Step] = []
+    steps: list[_ShivizEvent] = []
     for number, arrow in enumerate(arrows):
         text = f"to {arrow.target}: {arrow.text}"
-        steps.append(_Step(at=arrow.departed, order=1, host=arrow.source, text=text, arrow=number))
+        steps.append(
+            _ShivizEvent(
+                at_ns=arrow.departed, order=1, host=arrow.source, text=text, message_index=number
+            )
+        )
         if arrow.arrived is not None:
             text = f"from {arrow.source}: {arrow.text}"
             steps.append(
-                _Step(
-                    at=arrow.arrived,
+                _ShivizEvent(
+                    at_ns=arrow.arrived,
                     order=2,
                     host=arrow.target,
                     text=text,
-                    arrow=number,
-                    arrives=True,
+                    message_index=number,
+                    is_receive=True,
                 )
             )
-    times = [step.at for step in steps]
-    begin = min(times, default=0)
-    end = max(times, default=0)
+    times = [step.at_ns for step in steps]
+    begin_ns = min(times, default=0)
+    end_ns = max(times, default=0)
     steps += [
-        _Step(at=event.at, order=0, host=node, text=describe_event(event))
-        for node in sorted(traces, key=by_number)
+        _ShivizEvent(at_ns=event.at, order=0, host=node, text=describe_event(event))
+        for node in sorted(traces, key=natural_key)
         for event in traces[node]
-        if begin <= event.at <= end and isinstance(event, Booted | RoleChanged | Stopped)
+        if begin_ns <= event.at <= end_ns and isinstance(event, Booted | RoleChanged | Stopped)
     ]
-    yield from sorted(steps, key=attrgetter("at", "order"))
+    yield from sorted(steps, key=attrgetter("at_ns", "order"))

@@ -11,7 +11,7 @@ from hearsay.base.errors import BadInput
 from hearsay.histories.history import History
 from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import describe_call, describe_outcome
-from hearsay.histories.table import table_of, type_of
+from hearsay.histories.table import column_type, table_of
 
 
 def write_csv(history: History, file: TextIO) -> None:
@@ -40,7 +40,7 @@ def write_parquet(history: History, path: Path) -> None:
     arrays = {
         name: pyarrow.array(cells if kind else list(map(_as_text, cells)), type=kind or "string")
         for name, cells in _columns(history).items()
-        for kind in [types.get(type_of(name, cells))]
+        for kind in [types.get(column_type(name, cells))]
     }
     parquet.write_table(pyarrow.table(arrays), path)
 

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import (
     Committed,
     NodeEvent,
     Persisted,
-    PositionTold,
+    PositionSent,
     RoleChanged,
     Stopped,
     TermAdopted,
@@ -29,13 +29,13 @@ from hearsay.histories.cluster.trace_text import describe_event
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_call, describe_outcome
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import by_number
+from hearsay.histories.quantities import natural_key
 
 Json: TypeAlias = "int | float | str | dict[str, Json]"
 
-CLIENTS: Final = 1
-FAULTS: Final = 2
-FIRST_NODE: Final = 3
+CLIENTS_PID: Final = 1
+FAULTS_PID: Final = 2
+FIRST_NODE_PID: Final = 3
 _THREADS_MAX: Final = 1_000_000
 _COLOURS: Final = {Ok: "good", Failed: "grey", Indeterminate: "bad"}
 
@@ -58,7 +58,7 @@ def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Ite
 def _events(
     history: History, traces: Mapping[str, Sequence[NodeEvent]]
 ) -> Iterator[dict[str, Json]]:
-    end = max(
+    end_ns = max(
         *(op.invoked for op in history.ops),
         *(op.completed for op in history.ops if op.completed != FOREVER),
         *(fault.ended for fault in history.faults),
@@ -66,21 +66,21 @@ def _events(
         0,
         0,
     )
-    names = {CLIENTS: "clients", FAULTS: "faults"}
-    nodes = sorted(traces, key=by_number)
-    names |= dict(enumerate(nodes, FIRST_NODE))
-    for process, name in names.items():
-        yield {"ph": "M", "name": "process_name", "pid": process, "tid": 0, "args": {"name": name}}
-        order: dict[str, Json] = {"sort_index": process}
-        yield {"ph": "M", "name": "process_sort_index", "pid": process, "tid": 0, "args": order}
-    yield from _operations(history.ops, end)
+    names = {CLIENTS_PID: "clients", FAULTS_PID: "faults"}
+    nodes = sorted(traces, key=natural_key)
+    names |= dict(enumerate(nodes, FIRST_NODE_PID))
+    for pid, name in names.items():
+        yield {"ph": "M", "name": "process_name", "pid": pid, "tid": 0, "args": {"name": name}}
+        order: dict[str, Json] = {"sort_index": pid}
+        yield {"ph": "M", "name": "process_sort_index", "pid": pid, "tid": 0, "args": order}
+    yield from _operations(history.ops, end_ns)
     yield from _faults(history.faults)
     for number, node in enumerate(nodes):
-        yield from _node(FIRST_NODE + number, traces[node], end)
+        yield from _node_events(FIRST_NODE_PID + number, traces[node], end_ns)
 
 
-def _operations(ops: Sequence[Op], end: int) -> Iterator[dict[str, Json]]:
-    intervals = [(op.invoked, end if op.completed == FOREVER else op.completed) for op in ops]
+def _operations(ops: Sequence[Op], end_ns: int) -> Iterator[dict[str, Json]]:
+    intervals = [(op.invoked, end_ns if op.completed == FOREVER else op.completed) for op in ops]
     for op, lane, interval in zip(ops, _lanes(intervals), intervals, strict=True):
         args: dict[str, Json] = {
             "op": op.index,
@@ -90,7 +90,7 @@ def _operations(ops: Sequence[Op], end: int) -> Iterator[dict[str, Json]]:
             **({"node": op.node} if op.node else {}),
         }
         colour = _COLOURS[type(op.outcome)]
-        yield _slice((CLIENTS, lane), describe_call(op.call), interval, args, colour)
+        yield _slice((CLIENTS_PID, lane), describe_call(op.call), interval, args, colour)
 
 
 def _faults(faults: Sequence[FaultWindow]) -> Iterator[dict[str, Json]]:
@@ -98,7 +98,7 @@ def _faults(faults: Sequence[FaultWindow]) -> Iterator[dict[str, Json]]:
     for fault, lane, interval in zip(faults, _lanes(intervals), intervals, strict=True):
         args: dict[str, Json] = {"detail": fault.detail, "evidence": fault.evidence}
         name = f"{fault.kind} {', '.join(fault.nodes)}".strip()
-        yield _slice((FAULTS, lane), name, interval, args, "terrible")
+        yield _slice((FAULTS_PID, lane), name, interval, args, "terrible")
 
 
 def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
@@ -109,37 +109,37 @@ def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
     used = 0
     busy: list[tuple[int, int]] = []
     free: list[int] = []
-    for began, ended in intervals:
-        while busy and busy[0][0] <= began:
+    for began_ns, ended_ns in intervals:
+        while busy and busy[0][0] <= began_ns:
             heapq.heappush(free, heapq.heappop(busy)[1])
         if free:
             lane = heapq.heappop(free)
         else:
             lane = used
             used = used + 1
-        heapq.heappush(busy, (ended, lane))
+        heapq.heappush(busy, (ended_ns, lane))
         yield lane
 
 
-def _node(process: int, events: Sequence[NodeEvent], end: int) -> Iterator[dict[str, Json]]:
+def _node_events(pid: int, events: Sequence[NodeEvent], end_ns: int) -> Iterator[dict[str, Json]]:
     role: tuple[str, int] | None = None
     for event in events:
         match event:
             case Booted() | RoleChanged() | Stopped():
                 if role is not None:
-                    yield _slice((process, 0), role[0], (role[1], event.at), {})
+                    yield _slice((pid, 0), role[0], (role[1], event.at), {})
                 role = _role(event)
             case _:
                 pass
-        yield from _counters(process, event)
+        yield from _counters(pid, event)
         match event:
-            case Appended() | Applied() | Persisted() | PositionTold() | Committed() | Answered():
+            case Appended() | Applied() | Persisted() | PositionSent() | Committed() | Answered():
                 pass  # These events are too many to mark one by one; counters show the progress.
             case _:
                 text = describe_event(event)
-                yield {**_head("i", text, process, 1, event.at), "s": "t"}
+                yield {**_base_event("i", text, pid, 1, event.at), "s": "t"}
     if role is not None:
-        yield _slice((process, 0), role[0], (role[1], max(end, role[1])), {})
+        yield _slice((pid, 0), role[0], (role[1], max(end_ns, role[1])), {})
 
 
 def _role(event: Booted | RoleChanged | Stopped) -> tuple[str, int] | None:
@@ -152,7 +152,7 @@ def _role(event: Booted | RoleChanged | Stopped) -> tuple[str, int] | None:
             return None
 
 
-def _counters(process: int, event: NodeEvent) -> Iterator[dict[str, Json]]:
+def _counters(pid: int, event: NodeEvent) -> Iterator[dict[str, Json]]:
     match event:
         case TermAdopted(term=term):
             values = {"term": term}
@@ -171,7 +171,7 @@ def _counters(process: int, event: NodeEvent) -> Iterator[dict[str, Json]]:
         case _:
             values = {}
     for name, value in values.items():
-        yield {**_head("C", name, process, 0, event.at), "args": {name: value}}
+        yield {**_base_event("C", name, pid, 0, event.at), "args": {name: value}}
 
 
 def _slice(
@@ -181,13 +181,17 @@ def _slice(
     args: dict[str, Json],
     colour: str | None = None,
 ) -> dict[str, Json]:
-    began, ended = interval
-    made = {**_head("X", name, *track, began), "dur": (ended - began) / 1e3, "args": args}
-    return made if colour is None else {**made, "cname": colour}
+    began_ns, ended_ns = interval
+    event = {
+        **_base_event("X", name, *track, began_ns),
+        "dur": (ended_ns - began_ns) / 1e3,
+        "args": args,
+    }
+    return event if colour is None else {**event, "cname": colour}
 
 
-def _head(phase: str, name: str, process: int, thread: int, at: int) -> dict[str, Json]:
+def _base_event(phase: str, name: str, pid: int, thread: int, at_ns: int) -> dict[str, Json]:
     """Return the fields that all events have; the format wants times in microseconds."""
     # Perfetto mixes up threads of different processes that have the same number.
-    tid = process * _THREADS_MAX + thread
-    return {"ph": phase, "name": name, "pid": process, "tid": tid, "ts": at / 1e3}
+    tid = pid * _THREADS_MAX + thread
+    return {"ph": phase, "name": name, "pid": pid, "tid": tid, "ts": at_ns / 1e3}

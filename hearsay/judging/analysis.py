@@ -18,25 +18,25 @@ from hearsay.checker.outages import (
     Impact,
     check_stalls,
     impact_of,
+    no_failover_warning,
     stalls_of,
-    without_failover,
 )
-from hearsay.checker.raft.life import ClusterLife, cluster_life
+from hearsay.checker.raft.life import ClusterTimeline, cluster_timeline
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.histories.cluster.event import Event, Opened, without_calls
+from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
 from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.judging.asked import checkers_of
-from hearsay.judging.harness_stalls import despite_stalls
-from hearsay.judging.inspector import Inspector, ask, inspect_run
-from hearsay.judging.judge import checks_of_journal, judge, judge_all
-from hearsay.judging.metrics import judge_limits, metrics_of
-from hearsay.judging.shortfalls import shortfalls
-from hearsay.judging.traces import UNDECIDED, judge_invariants, traces_of_run
-from hearsay.runs.project import in_project
+from hearsay.judging.harness_stalls import check_discounting_stalls
+from hearsay.judging.inspector import Inspector, call_inspector, load_inspector
+from hearsay.judging.judge import journal_checks, run_checker, run_checks
+from hearsay.judging.metrics import limit_verdicts, metrics_of
+from hearsay.judging.shortfalls import coverage_warnings
+from hearsay.judging.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
+from hearsay.runs.project import resolve_in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
@@ -56,7 +56,7 @@ class Analysis:
         verdicts: One for each checker, by name, in the order in which they are shown.
         metrics: What was measured, by name.
         impact: What the faults did, in a live run.
-        life: Roles, terms and log positions of the nodes over time, for drawing.
+        timeline: Roles, terms and log positions of the nodes over time, for drawing.
         traces: The events that each node recorded, by its name.
         warnings: Parts of files that were left out, such as a torn last line; and the ways in which
             the run tested less than was asked, such as a missed rate.
@@ -71,7 +71,7 @@ class Analysis:
     verdicts: Mapping[str, Verdict]
     metrics: Mapping[str, Metric]
     impact: Impact | None = None
-    life: ClusterLife
+    timeline: ClusterTimeline
     traces: Mapping[str, Sequence[NodeEvent]]
     warnings: tuple[str, ...]
     inspector: Inspector
@@ -96,74 +96,83 @@ def analyze(
         BadInput: ``run.json`` is broken, or its workload is unknown or cannot be loaded.
         HistoryError: The journal or a trace is malformed.
     """
-    run = in_project(run, None if with_workload else {"workload_place": None})
+    run = resolve_in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
     try:
-        chosen = workload_of(record.options, objects) if with_workload else None
-        checkers = () if chosen is None else checkers_of(record.options, chosen)
+        workload = workload_of(record.options, objects) if with_workload else None
+        checkers = () if workload is None else checkers_of(record.options, workload)
     except BadInput as error:
         other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
         hint = other if record.options.workload_place else ""
         raise BadInput(f"{run.record}: {error}{hint}") from error
     journal = read_journal(run.journal)
     history = history_of(journal)
-    inspector = inspect_run(run, record, journal.events, history)
-    besides_calls = without_calls(journal.events)
-    written = traces_of_run(run, record, journal.events)
-    traces = {**written.events(), **ask(inspector.traces, kind=Mapping, each=Sequence)}
-    warnings = list(map(str, ask(inspector.warnings, kind=list | tuple)))
+    inspector = load_inspector(run, record, journal.events, history)
+    cluster_events = without_calls(journal.events)
+    node_traces = read_run_traces(run, record, journal.events)
+    traces = {
+        **node_traces.events(),
+        **call_inspector(inspector.traces, returns=Mapping, value_type=Sequence),
+    }
+    warnings = list(map(str, call_inspector(inspector.warnings, returns=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
-    warnings += [*written.warnings, *shortfalls(record, besides_calls, history)]
+    warnings += [*node_traces.warnings, *coverage_warnings(record, cluster_events, history)]
     # This check takes linear time, so it comes before the searches that may use up the budget.
-    invariants = judge_invariants(run, besides_calls, written, budget)
-    named = {each.name: each for each in checkers}
-    verdicts = despite_stalls(lambda it: judge_all(named, it, budget), history, besides_calls)
-    checks = checks_of_journal(journal.events, history, traces)
+    invariants = invariant_verdicts(run, cluster_events, node_traces, budget)
+    by_name = {each.name: each for each in checkers}
+    verdicts = check_discounting_stalls(
+        lambda it: run_checks(by_name, it, budget), history, cluster_events
+    )
+    checks = journal_checks(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
     verdicts |= invariants
-    limits = limits_of(chosen, record.options.workload_options)
-    measure = partial(metrics_of, chosen=chosen, limits=limits, counts=read_counts(run.messages))
+    limits = limits_of(workload, record.options.workload_options)
+    measure = partial(
+        metrics_of, workload=workload, limits=limits, counts=read_counts(run.messages)
+    )
     metrics = measure(history)
-    verdicts |= despite_stalls(
-        lambda it: judge_limits(limits, metrics if it is history else measure(it), it),
+    verdicts |= check_discounting_stalls(
+        lambda it: limit_verdicts(limits, metrics if it is history else measure(it), it),
         history,
-        besides_calls,
+        cluster_events,
     )
     impact = None
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
         stalls = list(stalls_of(journal.events, history, nodes))
         impact = structs.replace(
-            impact_of(besides_calls, history, nodes, stalls),
-            exercised=dict(ask(inspector.exercised, kind=Mapping, each=int)),
+            impact_of(cluster_events, history, nodes, stalls),
+            exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
         )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
-        is_paced = any(isinstance(it, Opened) and it.is_paced for it in besides_calls[:1])
-        doubt = check_failover(impact.attempts)
+        is_paced = any(isinstance(it, JournalHeader) and it.is_paced for it in cluster_events[:1])
+        failover_verdict = check_failover(impact.attempts)
         if record.options.automatic_failover and impact.faults and len(nodes) > 1:
-            doubt = doubt or check_leader_named(besides_calls)
-        if is_paced and doubt is not None:
-            verdicts["failover"] = doubt
-        elif impact.deposing and not impact.failovers:
-            warnings.append(without_failover(impact.deposing))
+            failover_verdict = failover_verdict or check_leader_named(cluster_events)
+        if is_paced and failover_verdict is not None:
+            verdicts["failover"] = failover_verdict
+        elif impact.attempt_kinds and not impact.failovers:
+            warnings.append(no_failover_warning(impact.attempt_kinds))
         if record.options.stall_max_s is not None:
             verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
-    if (written.steps or run.polls.exists()) and "raft" not in verdicts:
-        warnings.append(UNDECIDED)
-    for name, verdict in ask(inspector.check, budget, kind=Mapping, each=Verdict).items():
+    if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts:
+        warnings.append(NO_INVARIANT_WARNING)
+    for name, verdict in call_inspector(
+        inspector.check, budget, returns=Mapping, value_type=Verdict
+    ).items():
         verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(
         record=record,
-        workload=chosen,
+        workload=workload,
         checkers=checkers,
         events=journal.events,
         history=history,
         verdicts=verdicts,
         metrics=metrics,
         impact=impact,
-        life=cluster_life(traces),
+        timeline=cluster_timeline(traces),
         traces=traces,
         warnings=tuple(warnings),
         inspector=inspector,
@@ -186,6 +195,6 @@ def checks_of(
         traces: The events that each node recorded, if any.
     """
     checks: dict[str, Callable[[], Verdict]] = {
-        checker.name: partial(judge, checker, history, budget) for checker in checkers
+        checker.name: partial(run_checker, checker, history, budget) for checker in checkers
     }
-    return checks | checks_of_journal(events, history, traces)
+    return checks | journal_checks(events, history, traces)

@@ -9,31 +9,31 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.checker.base import Checker
-from hearsay.checker.consistency_models import UNTESTED, model_named
+from hearsay.checker.consistency_models import UNTESTED, canonical_model_name
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.judging.check_spec import (
     CONDITIONS,
     CONSISTENCY_MODELS,
+    DEFAULT_CHECK_OPTIONS,
     LINEARIZABLE,
-    NOTHING_ASKED,
     CheckOptions,
-    as_asked,
-    unless_default,
+    configure_checkers,
+    non_default_models,
 )
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import all_checkers
 
-_SERIAL: Final[Mapping[str, str]] = {
+_ISOLATION_BY_CONDITION: Final[Mapping[str, str]] = {
     LINEARIZABLE: "strict-serializable",
     Condition.SEQUENTIAL.value: "strong-session-serializable",
 }
 """Maps a single-object consistency condition to the equivalent isolation level of transactions."""
 
-_SINGLE: Final[Mapping[str, str]] = {
-    **{model: condition for condition, model in _SERIAL.items()},
+_CONDITION_BY_ISOLATION: Final[Mapping[str, str]] = {
+    **{model: condition for condition, model in _ISOLATION_BY_CONDITION.items()},
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
@@ -46,7 +46,7 @@ def checkers_of(options: RunOptions, workload: Workload) -> tuple[Checker, ...]:
     Raises:
         BadInput: There is no such condition or model, or it does not fit the workload.
     """
-    asked = CheckOptions(consistency_models=unless_default(options.consistency_model))
+    requested = CheckOptions(consistency_models=non_default_models(options.consistency_model))
     if options.consistency_model == Condition.BOUNDED_STALENESS.value:
         raise BadOption(
             "--consistency-model",
@@ -55,52 +55,56 @@ def checkers_of(options: RunOptions, workload: Workload) -> tuple[Checker, ...]:
             " bounded-staleness --staleness-max SECONDS'",
         )
     checkers = all_checkers(workload)
-    if asked == NOTHING_ASKED:
+    if requested == DEFAULT_CHECK_OPTIONS:
         return checkers
     known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
-    return as_asked(options.workload, checkers, asked, known)
+    return configure_checkers(options.workload, checkers, requested, known)
 
 
-def with_promise(options: RunOptions, workload: Workload, promise: str) -> RunOptions:
+def apply_guarantee(options: RunOptions, workload: Workload, guarantee: str) -> RunOptions:
     """Return ``options`` with the consistency model that the system promises.
 
     Options that the user has set overrule the promise.
 
     Args:
         options: The options as they were typed.
-        promise: A guarantee for single objects ("sequential") or for transactions
+        guarantee: A guarantee for single objects ("sequential") or for transactions
             ("snapshot-isolation"); "" means the strictest one.
 
     Raises:
         BadInput: The guarantee is unknown, or does not apply to this workload.
     """
-    if not promise or options.consistency_model:
+    if not guarantee or options.consistency_model:
         return options
-    condition = promise if promise in CONDITIONS else None
+    condition = guarantee if guarantee in CONDITIONS else None
     model = None
     if condition is None:
         try:
-            model = model_named(promise)
+            model = canonical_model_name(guarantee)
         except KeyError:
             known = ", ".join(CONSISTENCY_MODELS)
             raise BadOption(
                 "--system",
-                f"your system promises {promise!r}, which is not a known guarantee;"
+                f"your system promises {guarantee!r}, which is not a known guarantee;"
                 f" use one of {known}",
             ) from None
     for checker in all_checkers(workload):
         match checker:
             case TransactionChecker(models=models):
-                wanted = _SERIAL.get(promise) or model
+                wanted = _ISOLATION_BY_CONDITION.get(guarantee) or model
                 if wanted is None or wanted in UNTESTED:
-                    raise Unpromised(options.workload, promise, "transactions", "register")
+                    raise InapplicableGuarantee(
+                        options.workload, guarantee, "transactions", "register"
+                    )
                 return (
                     options if models == (wanted,) else replace(options, consistency_model=wanted)
                 )
             case LinearizabilityChecker():
-                wanted = condition or _SINGLE.get(model or "")
+                wanted = condition or _CONDITION_BY_ISOLATION.get(model or "")
                 if wanted is None:
-                    raise Unpromised(options.workload, promise, "single objects", "mini")
+                    raise InapplicableGuarantee(
+                        options.workload, guarantee, "single objects", "mini"
+                    )
                 return (
                     options
                     if wanted == LINEARIZABLE
@@ -111,17 +115,17 @@ def with_promise(options: RunOptions, workload: Workload, promise: str) -> RunOp
     return options
 
 
-class Unpromised(BadInput):
+class InapplicableGuarantee(BadInput):
     """The system's promise says nothing about what the workload tests."""
 
-    def __init__(self, workload: str, promise: str, about: str, fitting: str) -> None:
-        super().__init__(workload, promise, about, fitting)  # So that it can be pickled.
-        self.reason = f"the system guarantees {promise}, which says nothing about {about}"
+    def __init__(self, workload: str, guarantee: str, subject: str, suggestion: str) -> None:
+        super().__init__(workload, guarantee, subject, suggestion)  # So that it can be pickled.
+        self.reason = f"the system guarantees {guarantee}, which says nothing about {subject}"
         self._workload = workload
-        self._fitting = fitting
+        self._suggestion = suggestion
 
     def __str__(self) -> str:
         return (
-            f"--workload {self._workload}: {self.reason}; try --workload {self._fitting},"
+            f"--workload {self._workload}: {self.reason}; try --workload {self._suggestion},"
             " or use --consistency-model to choose what to check"
         )

@@ -10,37 +10,37 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 import msgspec
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.loading import load, names_code
+from hearsay.base.loading import is_import_path, load
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Checker
-from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
+from hearsay.checker.consistency_models import ALIASES, IMPLIES, canonical_model_name
 from hearsay.checker.final_answers import FinalAnswersChecker
-from hearsay.checker.functions import CheckerFunction, checkers_for
-from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
+from hearsay.checker.functions import CheckerFunction, as_checkers
+from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, MapFn
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
 from hearsay.checker.metrics import MetricLimit
-from hearsay.checker.model import Model, has_values
+from hearsay.checker.model import Model, is_value_model
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
-from hearsay.checker.models.guarded import with_first_states
-from hearsay.checker.models.shortcuts import as_model
+from hearsay.checker.models.guarded import with_initial_states
+from hearsay.checker.models.shortcuts import prepare_model
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS as KINDS
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
-from hearsay.histories.beginning import first_seen, with_beginning
+from hearsay.histories.beginning import infer_initial_values, with_initial_state
 from hearsay.histories.call import Value
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.any import NilIsAbsent
-from hearsay.histories.formats.codecs.user_calls import UserCalls
+from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.history import History
 from hearsay.histories.values import freeze
 from hearsay.workloads.errors import BadSetting
-from hearsay.workloads.peers import PeerTest, meant_by
+from hearsay.workloads.peers import WorkloadAlias, resolve_alias
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
@@ -48,14 +48,14 @@ if TYPE_CHECKING:
 DEFAULT_MODEL: Final = "cas-register"
 LINEARIZABLE: Final = "linearizable"
 CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition))
-CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
+GENERIC_CONDITIONS: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
 """The consistency conditions that can be checked for every model, not only for registers."""
 CONSISTENCY_MODELS: Final = tuple(dict.fromkeys((*CONDITIONS, *IMPLIES)))
 """The values of ``--consistency-model``: for single objects, and then for transactions."""
 UNKNOWN: Final = "unknown"
 """The value of ``--initial`` that allows the objects to begin in any state."""
 
-Contents: TypeAlias = Mapping[str, Value] | Value
+InitialValues: TypeAlias = Mapping[str, Value] | Value
 """The initial values of objects: a map from key to value, or one value that all keys share."""
 
 
@@ -93,9 +93,9 @@ class CheckOptions:
     linearizable_keys: bool = False
 
     @property
-    def of_transactions(self) -> tuple[str, ...]:
+    def transaction_flags(self) -> tuple[str, ...]:
         """Return the names of the transaction-only options that the user has set."""
-        levels = [name for name in self.consistency_models if _is_only_of_transactions(name)]
+        levels = [name for name in self.consistency_models if _is_transaction_only(name)]
         given = {
             f"--consistency-model {', '.join(levels)}": levels,
             "--sequential-keys": self.sequential_keys,
@@ -104,7 +104,7 @@ class CheckOptions:
         return tuple(option for option, value in given.items() if value)
 
 
-NOTHING_ASKED: Final = CheckOptions()
+DEFAULT_CHECK_OPTIONS: Final = CheckOptions()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,25 +129,25 @@ class CheckSpec:
     checkers: tuple[Checker, ...]
     is_default: bool = False
     is_run: bool = False
-    initial: Contents = None
+    initial: InitialValues = None
     is_initial_unknown: bool = False
     workload: Workload | None = None
     limits: tuple[MetricLimit, ...] = ()
 
     @property
-    def own_model(self) -> Model[Any] | None:
+    def user_model(self) -> Model[Any] | None:
         """Return the model that judges, if a user designed its states."""
         models = (getattr(checker, "model", None) for checker in self.checkers)
         return next((m for m in models if isinstance(m, Model) and not stock_base(m)), None)
 
-    def from_beginning(self, checker: Checker) -> Checker:
+    def wrap_for_unknown_initial(self, checker: Checker) -> Checker:
         """Return ``checker``, made to try all initial states if the true one is unknown."""
         if not self.is_initial_unknown:
             return checker
-        from hearsay.checker.unknown_beginning import FromAnyBeginning  # noqa: PLC0415  Slow.
+        from hearsay.checker.unknown_beginning import AnyInitialStateChecker  # noqa: PLC0415  Slow.
 
         vocabulary = self.codec.vocabulary
-        return FromAnyBeginning(checker, vocabulary.functions | vocabulary.steps)
+        return AnyInitialStateChecker(checker, vocabulary.functions | vocabulary.steps)
 
     def add_initial_state(self, history: History) -> History:
         """Return ``history`` with its initial state, or with a likely one if that is unknown.
@@ -155,73 +155,77 @@ class CheckSpec:
         Raises:
             BadInput: An initial value does not suit its object.
         """
-        contents = first_seen(history) if self.is_initial_unknown else self.initial
-        if contents is not None and (own := self.own_model) is not None:
-            return with_first_states(history, own, contents)
+        contents = infer_initial_values(history) if self.is_initial_unknown else self.initial
+        if contents is not None and (user_model := self.user_model) is not None:
+            return with_initial_states(history, user_model, contents)
         if contents is None or contents == {}:
             return history
         vocabulary = self.codec.vocabulary
         try:
-            return with_beginning(history, contents, vocabulary.functions | vocabulary.steps)
+            return with_initial_state(history, contents, vocabulary.functions | vocabulary.steps)
         except ValueError as error:
             raise BadOption("--initial", str(error)) from error
 
 
-def check_spec_of(asked: CheckOptions, opened: Opened | None = None) -> CheckSpec:
+def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) -> CheckSpec:
     """Return how to judge a history, given the user's options.
 
     Args:
-        asked: The options that the user typed.
+        requested: The options that the user typed.
         opened: The first event of a Hearsay journal.  ``None`` for a file of another tool, which
             is judged as that tool would judge it.
 
     Raises:
         BadInput: A name is unknown, or options exclude each other.
     """
-    if asked.workload is not None and asked.model is not None:
+    if requested.workload is not None and requested.model is not None:
         raise BadInput("--workload and --model: give only one of them")
-    if asked.jobs < 1:
-        raise BadOption("--jobs", f"{asked.jobs} is too small; it must be at least 1")
-    is_bound = Condition.BOUNDED_STALENESS.value in asked.consistency_models
-    if asked.staleness_max_seconds is not None and not is_bound:
+    if requested.jobs < 1:
+        raise BadOption("--jobs", f"{requested.jobs} is too small; it must be at least 1")
+    is_bounded = Condition.BOUNDED_STALENESS.value in requested.consistency_models
+    if requested.staleness_max_seconds is not None and not is_bounded:
         raise BadInput("--staleness-max needs --consistency-model bounded-staleness")
-    journaled = "" if opened is None else opened.workload
-    if asked.checkers:
-        others = replace(asked, checkers=())
-        spec = CheckSpec(name="checkers", codec=UserCalls.of(*asked.checkers), checkers=())
-        if journaled or asked.model or asked.workload:
+    journal_workload = "" if opened is None else opened.workload
+    if requested.checkers:
+        others = replace(requested, checkers=())
+        spec = CheckSpec(name="checkers", codec=UserCallCodec.of(*requested.checkers), checkers=())
+        if journal_workload or requested.model or requested.workload:
             spec = check_spec_of(others, opened)
-        elif others != NOTHING_ASKED:
+        elif others != DEFAULT_CHECK_OPTIONS:
             raise BadInput("checkers: the other options for judging need a model or a workload")
-        more = checkers_for(asked.checkers, beside=spec.checkers)
+        more = as_checkers(requested.checkers, existing=spec.checkers)
         return replace(spec, checkers=(*spec.checkers, *more))
-    name = asked.workload or asked.model or journaled or DEFAULT_MODEL
+    name = requested.workload or requested.model or journal_workload or DEFAULT_MODEL
     # Some names belong to both a model and a workload.
-    may_be_model = asked.workload is None and (asked.model is not None or not journaled)
-    is_code = asked.model is not None and names_code(asked.model)
-    if is_code and asked.of_transactions:
-        raise BadInput(f"{asked.of_transactions[0]} needs a workload of transactions, not a model")
-    if may_be_model and (is_code or name in MODELS) and not asked.of_transactions:
-        spec = replace(_by_model(name, asked), is_default=asked.model is None)
-        return spec if name == SEMAPHORE else _begun_with(asked, spec)
-    return _begun_with(asked, _by_workload(name, asked, opened))
+    may_be_model = requested.workload is None and (
+        requested.model is not None or not journal_workload
+    )
+    is_code = requested.model is not None and is_import_path(requested.model)
+    if is_code and requested.transaction_flags:
+        raise BadInput(
+            f"{requested.transaction_flags[0]} needs a workload of transactions, not a model"
+        )
+    if may_be_model and (is_code or name in MODELS) and not requested.transaction_flags:
+        spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
+        return spec if name == SEMAPHORE else _apply_initial(requested, spec)
+    return _apply_initial(requested, _spec_for_workload(name, requested, opened))
 
 
-def _begun_with(asked: CheckOptions, spec: CheckSpec) -> CheckSpec:
+def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
     """Return ``spec`` with the objects' initial values set from ``--initial``, if given."""
-    if asked.initial is None:
+    if requested.initial is None:
         return spec
-    if (own := spec.own_model) is not None:
+    if (user_model := spec.user_model) is not None:
         try:
-            return replace(spec, initial=freeze(msgspec.json.decode(asked.initial)))
+            return replace(spec, initial=freeze(msgspec.json.decode(requested.initial)))
         except msgspec.DecodeError as error:
             raise BadOption(
                 "--initial",
-                f"the model {own.name} needs its first state as JSON, not {asked.initial!r}",
+                f"the model {user_model.name} needs its first state as JSON, not {requested.initial!r}",
             ) from error
-    if asked.initial == UNKNOWN:
+    if requested.initial == UNKNOWN:
         return replace(spec, initial=None, is_initial_unknown=True)
-    initial = _initial(asked.initial)
+    initial = _parse_initial(requested.initial)
     if initial is None:
         # The user says that objects began empty, so a read of nil means "absent", not "unknown".
         return replace(spec, initial=None, codec=NilIsAbsent(spec.codec))
@@ -232,21 +236,21 @@ SEMAPHORE: Final = "semaphore"
 """The only model whose initial value is a number of permits rather than stored contents."""
 
 
-_CONTENTS: Final[msgspec.json.Decoder[dict[str, Value] | Value]] = msgspec.json.Decoder(
+_INITIAL_DECODER: Final[msgspec.json.Decoder[dict[str, Value] | Value]] = msgspec.json.Decoder(
     dict[str, Value] | Value
 )
 
 
-def _initial(text: str) -> Contents:
+def _parse_initial(text: str) -> InitialValues:
     try:
-        return _CONTENTS.decode(text)
+        return _INITIAL_DECODER.decode(text)
     except msgspec.DecodeError as error:
         raise BadOption(
             "--initial", f"{text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
         ) from error
 
 
-def renamed_by(texts: Iterable[str]) -> dict[str, str]:
+def parse_renames(texts: Iterable[str]) -> dict[str, str]:
     """Parse options like ``--rename broadcast=add`` into a map from old to new function names.
 
     Raises:
@@ -254,26 +258,34 @@ def renamed_by(texts: Iterable[str]) -> dict[str, str]:
     """
     renamed: dict[str, str] = {}
     for text in texts:
-        name, equals, meant = text.partition("=")
-        if not (name and equals and meant):
+        name, equals, new_name = text.partition("=")
+        if not (name and equals and new_name):
             raise BadOption("--rename", f"{text!r} does not have the form NAME=NAME")
         if name in renamed:
             raise BadOption("--rename", f"{name} is given twice")
-        renamed[name] = meant
+        renamed[name] = new_name
     return renamed
 
 
 # --- models ------------------------------------------------------------------------
 
 
-def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
-    if asked.options:
+def _spec_for_model(name: str, requested: CheckOptions) -> CheckSpec:
+    if requested.options:
         raise BadInput("--option needs --workload")
-    if names_code(name):
-        own = load(name, Model, "--model") if asked.model_object is None else asked.model_object
-        codec = CODECS.get(stock_base(own) or "") or UserCalls.of(own)
-        return CheckSpec(name=f"--model {name}", codec=codec, checkers=(_condition(asked, own),))
-    permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
+    if is_import_path(name):
+        user_model = (
+            load(name, Model, "--model")
+            if requested.model_object is None
+            else requested.model_object
+        )
+        codec = CODECS.get(stock_base(user_model) or "") or UserCallCodec.of(user_model)
+        return CheckSpec(
+            name=f"--model {name}",
+            codec=codec,
+            checkers=(_condition_checker(requested, user_model),),
+        )
+    permits = _parse_initial(requested.initial) if name == SEMAPHORE and requested.initial else None
     if isinstance(permits, Mapping | tuple):
         raise BadOption("--initial", f"the initial value of a {SEMAPHORE} is a number of permits")
     try:
@@ -281,40 +293,40 @@ def _by_model(name: str, asked: CheckOptions) -> CheckSpec:
     except ValueError as error:
         raise BadOption("--initial", str(error)) from error
     return CheckSpec(
-        name=f"--model {name}", codec=CODECS[name], checkers=(_condition(asked, model),)
+        name=f"--model {name}", codec=CODECS[name], checkers=(_condition_checker(requested, model),)
     )
 
 
-def _condition(
-    asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
+def _condition_checker(
+    requested: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
 ) -> Checker:
     """Return the checker of the condition that is asked (by default linearizability)."""
-    name, *others = asked.consistency_models or (LINEARIZABLE,)
+    name, *others = requested.consistency_models or (LINEARIZABLE,)
     if others:
         raise BadOption("--consistency-model", "give only one for single objects")
-    is_register = has_values(as_model(model))
+    is_register = is_value_model(prepare_model(model))
     if name not in CONDITIONS:
-        fitting = known if is_register else CONDITIONS_OF_ALL
-        raise BadOption("--consistency-model", not_one_of(name, fitting))
+        choices = known if is_register else GENERIC_CONDITIONS
+        raise BadOption("--consistency-model", not_one_of(name, choices))
     if name == LINEARIZABLE:
-        return LinearizabilityChecker(model, each=_each(asked.jobs))
+        return LinearizabilityChecker(model, map_keys=_parallel_map(requested.jobs))
     condition = Condition(name)
     if condition is not Condition.SEQUENTIAL and not is_register:
         raise BadOption("--consistency-model", str(NoSuchCondition(condition, model.name)))
-    staleness_max_ns = round((asked.staleness_max_seconds or 0) * 1e9)
+    staleness_max_ns = round((requested.staleness_max_seconds or 0) * 1e9)
     return WeakerChecker(model, condition, staleness_max_ns=staleness_max_ns)
 
 
-def _each(jobs: int) -> Each:
+def _parallel_map(jobs: int) -> MapFn:
     """Return a ``map``-like function that checks keys in ``jobs`` threads; plain ``map`` for 1."""
     if jobs == 1:
         return map
 
-    def in_threads(judge: Callable[[str], KeyVerdict], keys: Iterable[str]) -> Iterable[KeyVerdict]:
+    def in_threads(check: Callable[[str], KeyVerdict], keys: Iterable[str]) -> Iterable[KeyVerdict]:
         from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  Few checks need it.
 
         with ThreadPoolExecutor(jobs) as pool:
-            return list(pool.map(judge, keys))
+            return list(pool.map(check, keys))
 
     return in_threads
 
@@ -322,76 +334,80 @@ def _each(jobs: int) -> Each:
 # --- workloads ---------------------------------------------------------------------
 
 
-def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> CheckSpec:
+def _spec_for_workload(
+    name: str, requested: CheckOptions, opened: JournalHeader | None
+) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
     from hearsay.workloads.limits import limits_of  # noqa: PLC0415
 
-    place = None if opened is None else opened.workload_place or None
-    if asked.workload is not None and names_code(name):
+    import_path = None if opened is None else opened.workload_place or None
+    if requested.workload is not None and is_import_path(name):
         from hearsay.runs import workload_file  # noqa: PLC0415  Slower still.
 
-        if asked.workload_object is None:
-            chosen = workload_file.load_workload(name)
+        if requested.workload_object is None:
+            workload = workload_file.load_workload(name)
         else:
-            chosen = workload_file.require_complete(asked.workload_object)
-        peer = PeerTest(chosen.name)
-        is_run = opened is not None and opened.workload == chosen.name
-    elif place is not None and asked.workload is None and asked.model is None:
+            workload = workload_file.validate_workload(requested.workload_object)
+        peer = WorkloadAlias(workload.name)
+        is_run = opened is not None and opened.workload == workload.name
+    elif import_path is not None and requested.workload is None and requested.model is None:
         raise BadInput(
             f"this is a journal of {name}, a user's workload, and a file never makes Hearsay run"
-            f" code: if you trust it, add --workload {shlex.quote(place)}; or check the run by name"
+            f" code: if you trust it, add --workload {shlex.quote(import_path)}; or check the run by name"
         )
     else:
-        peer = meant_by(name, is_foreign=opened is None)
+        peer = resolve_alias(name, is_foreign=opened is None)
         if peer.workload not in catalogue.WORKLOADS:
-            if asked.model is not None:
+            if requested.model is not None:
                 raise BadOption("--model", not_one_of(name, MODELS))
-            known = catalogue.names_of_workloads()
-            where = "--workload" if asked.workload is not None else "the workload of the journal"
+            known = catalogue.workload_names()
+            where = (
+                "--workload" if requested.workload is not None else "the workload of the journal"
+            )
             raise BadInput(f"{where}: {not_one_of(name, known)}")
-        chosen = catalogue.WORKLOADS[peer.workload]
-        is_run = opened is not None and opened.workload == chosen.name and place is None
+        workload = catalogue.WORKLOADS[peer.workload]
+        is_run = opened is not None and opened.workload == workload.name and import_path is None
     settings = dict(peer.settings)
     if opened is not None and is_run:
         settings |= opened.options
-        asked = _as_in_run(asked, opened)
+        requested = _with_run_defaults(requested, opened)
     try:
-        typed = catalogue.settings(chosen, asked.options)
-        for setting in typed:
-            if not catalogue.is_judged_by(chosen, setting):
+        overrides = catalogue.settings(workload, requested.options)
+        for setting in overrides:
+            if not catalogue.affects_checking(workload, setting):
                 raise BadInput(
                     f"--option {setting}: it tells the clients of a run what to do, and does not"
                     " change how a history is judged; leave it out"
                 )
-        settings |= typed
-        chosen = catalogue.workload(chosen, settings)
+        settings |= overrides
+        workload = catalogue.workload(workload, settings)
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
     # Other histories are spared the checks that a run did enough.
-    judges = [
+    checkers = [
         each
-        for each in catalogue.all_checkers(chosen)
+        for each in catalogue.all_checkers(workload)
         if is_run or not isinstance(each, VacuityChecker | FinalAnswersChecker)
     ]
     return CheckSpec(
         name=f"--workload {name}",
-        codec=chosen.codec,
-        checkers=as_asked(name, judges, asked),
+        codec=workload.codec,
+        checkers=configure_checkers(name, checkers, requested),
         is_run=is_run,
         initial=peer.initial,
-        workload=chosen,
-        limits=limits_of(chosen, settings),
+        workload=workload,
+        limits=limits_of(workload, settings),
     )
 
 
-def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
-    """Return ``asked``, using the journal's consistency model as the default."""
-    models = asked.consistency_models or unless_default(opened.consistency_model or None)
-    return replace(asked, consistency_models=models)
+def _with_run_defaults(requested: CheckOptions, opened: JournalHeader) -> CheckOptions:
+    """Return ``requested``, using the journal's consistency model as the default."""
+    models = requested.consistency_models or non_default_models(opened.consistency_model or None)
+    return replace(requested, consistency_models=models)
 
 
-def unless_default(model: str | None) -> tuple[str, ...]:
+def non_default_models(model: str | None) -> tuple[str, ...]:
     """Return a run's consistency model as ``CheckOptions`` takes it.
 
     "linearizable" is left out: it means the strictest guarantee, which is the default anyway.
@@ -399,10 +415,13 @@ def unless_default(model: str | None) -> tuple[str, ...]:
     return () if model is None or model == LINEARIZABLE else (model,)
 
 
-def as_asked(
-    name: str, checkers: Sequence[Checker], asked: CheckOptions, known: Sequence[str] = CONDITIONS
+def configure_checkers(
+    name: str,
+    checkers: Sequence[Checker],
+    requested: CheckOptions,
+    known: Sequence[str] = CONDITIONS,
 ) -> tuple[Checker, ...]:
-    """Return ``checkers``, changed to check the condition or isolation level in ``asked``.
+    """Return ``checkers``, changed to check the condition or isolation level in ``requested``.
 
     ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
@@ -411,25 +430,27 @@ def as_asked(
     return tuple(
         each
         if has_adjustable and not isinstance(each, adjustable)
-        else _as_asked(name, each, asked, known)
+        else _configure_checker(name, each, requested, known)
         for each in checkers
     )
 
 
-def _as_asked(name: str, checker: Checker, asked: CheckOptions, known: Sequence[str]) -> Checker:
+def _configure_checker(
+    name: str, checker: Checker, requested: CheckOptions, known: Sequence[str]
+) -> Checker:
     match checker:
         case VacuityChecker():
             return checker
         case TransactionChecker():
-            return _of_transactions(checker, asked)
-        case _ if asked.of_transactions:
+            return _configure_txn_checker(checker, requested)
+        case _ if requested.transaction_flags:
             raise BadInput(
-                f"{asked.of_transactions[0]} needs a workload of general transactions, such as"
+                f"{requested.transaction_flags[0]} needs a workload of general transactions, such as"
                 f" --workload append, not {name}"
             )
         case LinearizabilityChecker(model=model):
-            return _condition(asked, model, known)
-        case _ if asked.consistency_models:
+            return _condition_checker(requested, model, known)
+        case _ if requested.consistency_models:
             raise BadInput(
                 f"--workload {name} has its own condition; leave out --consistency-model"
             )
@@ -437,22 +458,22 @@ def _as_asked(name: str, checker: Checker, asked: CheckOptions, known: Sequence[
             return checker
 
 
-def _of_transactions(checker: TransactionChecker, asked: CheckOptions) -> Checker:
-    if (asked.sequential_keys or asked.linearizable_keys) and KINDS[checker.workload].lists:
+def _configure_txn_checker(checker: TransactionChecker, requested: CheckOptions) -> Checker:
+    if (requested.sequential_keys or requested.linearizable_keys) and KINDS[checker.workload].lists:
         raise BadInput(
             "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
             "the order of writes anyway"
         )
     assumed = KeyAssumptions(
-        sequential_keys=asked.sequential_keys, linearizable_keys=asked.linearizable_keys
+        sequential_keys=requested.sequential_keys, linearizable_keys=requested.linearizable_keys
     )
-    models = tuple(map(_consistency_model, asked.consistency_models)) or checker.models
+    models = tuple(map(_consistency_model, requested.consistency_models)) or checker.models
     return replace(checker, models=models, assumed=assumed)
 
 
 def _consistency_model(name: str) -> str:
     try:
-        return model_named(name)
+        return canonical_model_name(name)
     except KeyError:
         problem = not_one_of(name, (*IMPLIES, *ALIASES))
         if name in CONDITIONS:
@@ -460,9 +481,9 @@ def _consistency_model(name: str) -> str:
         raise BadOption("--consistency-model", problem) from None
 
 
-def _is_only_of_transactions(name: str) -> bool:
+def _is_transaction_only(name: str) -> bool:
     try:
-        model_named(name)
+        canonical_model_name(name)
     except KeyError:
         return False
     return name not in CONDITIONS

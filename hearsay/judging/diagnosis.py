@@ -14,24 +14,29 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hearsay.checker.anomaly_times import visible_at
-from hearsay.checker.answers import STRIKING_NS
-from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
+from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.linearizability.explanation.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.beginning import first_seen
+from hearsay.histories.beginning import infer_initial_values
 from hearsay.histories.call import Add, Append, Ok, Read, Txn, Value, Write
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.messages import RecordedMessage, is_client
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import clock_for, describe_value
+from hearsay.histories.notation import describe_value, time_formatter_for
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import (
     describe_duration,
     format_count,
-    how_often,
-    seconds,
+    format_seconds,
+    format_times,
 )
-from hearsay.judging.fault_context import died_restarting, faults_of, latest_hit, shifted_by
+from hearsay.judging.fault_context import (
+    clock_shifted_nodes,
+    describe_active_faults,
+    describe_latest_fault,
+    describe_restart_crash,
+)
 
 
 class Diagnosis(NamedTuple):
@@ -40,7 +45,7 @@ class Diagnosis(NamedTuple):
     For example: ``Diagnosis("n1 served reads before it had replayed its log", ("n1",))``.
 
     Attributes:
-        said: A sentence that says what went wrong, without a full stop.
+        description: A sentence that says what went wrong, without a full stop.
         nodes: The nodes to blame.
         at: The time of their mistake in nanoseconds, if it came before the anomaly showed.
         rule: The protocol rule that they broke; "" to use the general rule for this kind of
@@ -48,16 +53,16 @@ class Diagnosis(NamedTuple):
         hint: The likely mistake, if the anomaly looks like a common one.
     """
 
-    said: str = ""
+    description: str = ""
     nodes: tuple[str, ...] = ()
     at: int | None = None
     rule: str = ""
     hint: str = ""
 
 
-NOTHING: Final = Diagnosis()
+NO_DIAGNOSIS: Final = Diagnosis()
 
-_UNWRITTEN: Final = frozenset(
+_UNWRITTEN_READ_KINDS: Final = frozenset(
     {FROM_NOWHERE, FROM_THE_FUTURE, "garbage-read", "thin-air-read", "premature-read"}
     | {"unexpected-element", "unexpected-entry", "unexpected-message"}
 )
@@ -85,18 +90,20 @@ def add_diagnoses(
     """
     if not isinstance(verdict, Invalid):
         return verdict
-    diagnosed = [_added(diagnose(each), each, is_first=each is first) for each in verdict.anomalies]
+    diagnosed = [
+        _apply_diagnosis(diagnose(each), each, is_first=each is first) for each in verdict.anomalies
+    ]
     # Most simulations also lose messages and crash nodes at random, which no history lists.
-    calm = f"no {'planned ' if is_simulated else ''}fault had begun by then"
+    no_fault_note = f"no {'planned ' if is_simulated else ''}fault had begun by then"
     if not history.faults and not is_simulated:
-        calm = "this run had no faults"
+        no_fault_note = "this run had no faults"
     # A value that was there before the run can pass for an old value of this run.
     has_foreign_values = any(each.hint and _is_unwritten(each) for each in diagnosed)
     return replace(
         verdict,
         loss="" if has_foreign_values else verdict.loss,
         anomalies=tuple(
-            replace(each, diagnosis="; ".join(filter(None, (each.diagnosis, calm))))
+            replace(each, diagnosis="; ".join(filter(None, (each.diagnosis, no_fault_note))))
             if _is_before_faults(each, history)
             else each
             for each in diagnosed
@@ -107,14 +114,16 @@ def add_diagnoses(
 def diagnose_by_faults(history: History, anomaly: Anomaly) -> Diagnosis:
     """Name the fault that came between two contradictory answers, or that held a blamed node."""
     if not anomaly.evidence:
-        return _of_nodes(history.effective_faults, anomaly)
+        return _diagnose_nodes(history.effective_faults, anomaly)
     ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     answered = [op for op in ops if isinstance(op.outcome, Ok)]
     if (culprit := culprit_of(anomaly, answered)) is None:
-        return NOTHING
-    accused = (culprit.node,) if culprit.node and not anomaly.cycle else ()
-    found = _disturbed(history, culprit, answered, Acts(clock_for(ops)))
-    return found or Diagnosis(nodes=accused, hint=_hint(anomaly, history))
+        return NO_DIAGNOSIS
+    blamed = (culprit.node,) if culprit.node and not anomaly.cycle else ()
+    found = _diagnose_fault_between(
+        history, culprit, answered, OpDescriber(time_formatter_for(ops))
+    )
+    return found or Diagnosis(nodes=blamed, hint=_hint(anomaly, history))
 
 
 class LostAddition(NamedTuple):
@@ -151,31 +160,33 @@ def diagnose_by_messages(
         if message.target == node and not is_client(message.source)
         if lost.add.invoked <= message.departed <= lost.read.invoked
     ]
-    sent = sorted((it for it in received if it.names(lost.element)), key=attrgetter("departed"))
+    sent = sorted((it for it in received if it.mentions(lost.element)), key=attrgetter("departed"))
     if arrived := [it for it in sent if it.arrived and it.arrived < lost.read.invoked]:
-        came = f"from {arrived[0].source} at {seconds(arrived[0].arrived or 0)}"
-        said = f"{node} received a message that names {element} ({came}), before that read"
-        stop = latest_hit(
+        origin = f"from {arrived[0].source} at {format_seconds(arrived[0].arrived or 0)}"
+        description = f"{node} received a message that names {element} ({origin}), before that read"
+        stop = describe_latest_fault(
             history.effective_faults,
             Effect.ENDS_PROCESS,
             node,
             lost.read.invoked,
             arrived[0].departed,
         )
-        return Diagnosis(f"{said}{stop and f', and was stopped in between ({stop})'}", (node,))
+        return Diagnosis(
+            f"{description}{stop and f', and was stopped in between ({stop})'}", (node,)
+        )
     # The rest of a long message may have had the element, and a late one may have brought it.
-    if any(it.arrived and (it.is_cut or it in sent) for it in received):
-        return NOTHING
+    if any(it.arrived and (it.is_truncated or it in sent) for it in received):
+        return NO_DIAGNOSIS
     if not sent:
         return Diagnosis(f"no message to {node} named {element} before that read", (node,))
-    whence = [f"by {it.source} at {seconds(it.departed)}" for it in sent]
-    if len(whence) > 2:
-        whence = [f"first {whence[0]}", f"last {whence[-1]}"]
+    origins = [f"by {it.source} at {format_seconds(it.departed)}" for it in sent]
+    if len(origins) > 2:
+        origins = [f"first {origins[0]}", f"last {origins[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
-    why = faults_of(history.effective_faults, node, sent[-1].departed)
+    reason = describe_active_faults(history.effective_faults, node, sent[-1].departed)
     return Diagnosis(
-        f"{element} was sent to {node} {how_often(len(sent))} ({' and '.join(whence)}), {dropped},"
-        f" and never sent again before that read{why and f'; when it was last sent, {why}'}",
+        f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}), {dropped},"
+        f" and never sent again before that read{reason and f'; when it was last sent, {reason}'}",
         (*dict.fromkeys(it.source for it in sent), node),
     )
 
@@ -186,15 +197,15 @@ def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
 
 
 def with_faults(
-    found: Diagnosis, faults: Sequence[FaultWindow], nodes: Sequence[str], at: int
+    diagnosis: Diagnosis, faults: Sequence[FaultWindow], nodes: Sequence[str], at_ns: int
 ) -> Diagnosis:
     """Add to a diagnosis the faults that held ``nodes`` at that time."""
-    shifted = shifted_by(faults)
-    held = [faults_of(faults, node, at) for node in nodes if node not in shifted]
-    return found._replace(said="; ".join(filter(None, (found.said, *held))))
+    shifted = clock_shifted_nodes(faults)
+    active = [describe_active_faults(faults, node, at_ns) for node in nodes if node not in shifted]
+    return diagnosis._replace(description="; ".join(filter(None, (diagnosis.description, *active))))
 
 
-def name_of(op: Op, acts: Acts) -> str:
+def op_phrase(op: Op, acts: OpDescriber) -> str:
     """Describe an operation as a short noun phrase, such as "process 3's read"."""
     match op.call, op.outcome:
         case Txn(), _:
@@ -204,34 +215,38 @@ def name_of(op: Op, acts: Acts) -> str:
         case ((Add(element=element) | Append(element=element)), _):
             return f"process {op.process}'s addition of {describe_value(element)}"
         case _:
-            return acts.attempt(op)
+            return acts.noun_phrase(op)
 
 
-def _added(found: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
-    said, nodes, at, rule, hint = found
+def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
+    description, nodes, at_ns, rule, hint = diagnosis
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
     elif not is_first:
-        return replace(anomaly, diagnosis=said)
-    if at is not None:
-        anomaly = replace(anomaly, at=at, until=anomaly.at)
-    return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule, hint=hint)
+        return replace(anomaly, diagnosis=description)
+    if at_ns is not None:
+        anomaly = replace(anomaly, at=at_ns, until=anomaly.at)
+    return replace(
+        anomaly, diagnosis=description, nodes=nodes or anomaly.nodes, rule=rule, hint=hint
+    )
 
 
 def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
-    at = anomaly.until or visible_at(anomaly, history)
-    return at is not None and all(at < fault.began - STRIKING_NS for fault in history.faults)
+    at_ns = anomaly.until or visible_at(anomaly, history)
+    return at_ns is not None and all(
+        at_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults
+    )
 
 
 def _is_unwritten(anomaly: Anomaly) -> bool:
-    return not _UNWRITTEN.isdisjoint((anomaly.kind, anomaly.symptom))
+    return not _UNWRITTEN_READ_KINDS.isdisjoint((anomaly.kind, anomaly.symptom))
 
 
 def _hint(anomaly: Anomaly, history: History) -> str:
     """Name the likely mistake behind a read of something that had not been written; else ""."""
     if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
         return ""
-    seen = set(map(describe_value, first_seen(history, untouched=True).values()))
+    seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))
     if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.
         return ""
     seen |= set(anomaly.elements)
@@ -243,44 +258,48 @@ def _hint(anomaly: Anomaly, history: History) -> str:
     )
 
 
-def _of_nodes(faults: Sequence[FaultWindow], anomaly: Anomaly) -> Diagnosis:
+def _diagnose_nodes(faults: Sequence[FaultWindow], anomaly: Anomaly) -> Diagnosis:
     if anomaly.at is None or not anomaly.nodes:
-        return NOTHING
-    is_death = anomaly.kind == "unexpected death" and not shifted_by(faults)
-    said = died_restarting(faults, anomaly.nodes[-1], 0, anomaly.at) if is_death else ""
-    return with_faults(Diagnosis(said), faults, anomaly.nodes, anomaly.at)
+        return NO_DIAGNOSIS
+    is_death = anomaly.kind == "unexpected death" and not clock_shifted_nodes(faults)
+    description = (
+        describe_restart_crash(faults, anomaly.nodes[-1], 0, anomaly.at) if is_death else ""
+    )
+    return with_faults(Diagnosis(description), faults, anomaly.nodes, anomaly.at)
 
 
-def _disturbed(
-    history: History, culprit: Op, answered: Sequence[Op], acts: Acts
+def _diagnose_fault_between(
+    history: History, culprit: Op, answered: Sequence[Op], acts: OpDescriber
 ) -> Diagnosis | None:
     """Say which fault came between two of the contradictory ops in ``answered``, if any."""
     latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
     located = [op for op in latest_first if op.node]
     for op, earlier in combinations(located, 2):
-        first, then = name_of(earlier, acts), name_of(op, acts)
+        first, then = op_phrase(earlier, acts), op_phrase(op, acts)
         nodes = tuple(dict.fromkeys((earlier.node, op.node)))
         faults = {
             fault: f"({fault.kind}, {acts.clock(fault.began)} to {acts.clock(fault.ended)})"
             for fault in reversed(history.effective_faults)
         }
-        for fault, held in faults.items():
-            if why := _why_unheard(fault, earlier, op):
-                said = f"{earlier.node} answered {first} {why} {held}"
-                both = _both_sides(history, fault, earlier.node)
-                return Diagnosis(f"{said}, and {op.node} answered {then}{both}", nodes)
-        for fault, held in faults.items():
+        for fault, label in faults.items():
+            if reason := _unreachable_reason(fault, earlier, op):
+                description = f"{earlier.node} answered {first} {reason} {label}"
+                both = _describe_split_brain(history, fault, earlier.node)
+                return Diagnosis(f"{description}, and {op.node} answered {then}{both}", nodes)
+        for fault, label in faults.items():
             if _was_stopped_between(fault, earlier, op):
                 pause = describe_duration(fault.began - earlier.completed)
                 # An answer that was under way when the node stopped is from before its restart.
                 is_restarted = op.node == earlier.node and op.invoked > fault.began
                 who = "after its restart it" if is_restarted else op.node
-                said = f"{earlier.node} answered {first}, and was stopped {pause} later {held}"
-                return Diagnosis(f"{said}; {who} answered {then}", nodes)
+                description = (
+                    f"{earlier.node} answered {first}, and was stopped {pause} later {label}"
+                )
+                return Diagnosis(f"{description}; {who} answered {then}", nodes)
     return None
 
 
-def _both_sides(history: History, fault: FaultWindow, node: str) -> str:
+def _describe_split_brain(history: History, fault: FaultWindow, node: str) -> str:
     """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
     cuts = set(fault.cuts)
     writes = Counter(
@@ -303,7 +322,7 @@ def _both_sides(history: History, fault: FaultWindow, node: str) -> str:
     return ""
 
 
-def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
+def _unreachable_reason(fault: FaultWindow, earlier: Op, op: Op) -> str:
     """Say how ``fault`` kept the node that served ``op`` from learning of a previous operation.
 
     ``earlier`` is that operation. Return a clause such as "while n2 was not running", or "".

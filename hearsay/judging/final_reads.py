@@ -8,7 +8,7 @@ from typing import Final
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.consistency_models import implied_by, model_named
+from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -18,14 +18,14 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.call import Enqueue
 from hearsay.histories.history import History
 
-_ORDERS: Final[dict[Condition, WriteOrder]] = {
+_WRITE_ORDERS: Final[dict[Condition, WriteOrder]] = {
     Condition.SEQUENTIAL: "session",
     Condition.MONOTONIC_READS: "reads",
 }
 """The conditions that do not order writes by real time."""
 
 
-def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict:
+def with_final_reads(verdict: Verdict, checker: Checker, history: History) -> Verdict:
     """Return ``verdict`` with the count of lost changes, and of keys without a final read.
 
     The checkers of workloads count losses themselves. The general ones search for an order: they
@@ -37,9 +37,9 @@ def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict
         case LinearizabilityChecker():
             verdict = _with_lost_enqueues(with_losses(verdict, history, in_real_time=True), history)
         case WeakerChecker(condition=condition):
-            verdict = with_losses(verdict, history, order=_ORDERS.get(condition, "real time"))
+            verdict = with_losses(verdict, history, order=_WRITE_ORDERS.get(condition, "real time"))
         case TransactionChecker(models=models, assumed=assumed):
-            implied = {each for model in models for each in implied_by(model_named(model))}
+            implied = {each for model in models for each in implied_by(canonical_model_name(model))}
             in_real_time = "strong-snapshot-isolation" in implied
             order = _order_of_writes(implied, assumed or KeyAssumptions())
             verdict = with_losses(verdict, history, in_real_time=in_real_time, order=order)
@@ -48,7 +48,7 @@ def with_ending(verdict: Verdict, checker: Checker, history: History) -> Verdict
     return with_unread_keys(verdict, history)
 
 
-def _with_final_order(
+def with_final_order(
     verdict: Verdict, checker: Checker, history: History, budget: Budget
 ) -> Verdict:
     """Check valid transactions again, with the order of writes that the final reads show.

@@ -8,12 +8,12 @@ from typing import Final
 
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.consistency_models import model_named
+from hearsay.checker.consistency_models import canonical_model_name
 from hearsay.checker.functions import FunctionChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Valid, Verdict
-from hearsay.histories.quantities import counted_phrase, describe_duration
+from hearsay.histories.quantities import describe_duration, format_count_phrase
 
 GUARANTEES: Final = {
     "bank": "the balances add up",
@@ -42,7 +42,7 @@ GUARANTEES: Final = {
 }
 """The guarantee of each stock checker, by its name; ``with_guarantee`` fills in ``{lost}``."""
 
-_CONDITIONS: Final = {
+_CONDITION_GUARANTEES: Final = {
     Condition.SEQUENTIAL: "the history is sequentially consistent",
     Condition.REGULAR: "the registers are regular",
     Condition.SAFE: "the registers are safe",
@@ -55,12 +55,12 @@ def with_guarantee(verdict: Verdict, checker: Checker) -> Verdict:
     if not isinstance(verdict, Valid):
         return verdict
     # What nobody read may be lost.
-    lost = "found lost" if verdict.observed.left_out_in_words else "lost"
+    lost = "found lost" if verdict.observed.left_out_text else "lost"
     if not (guarantee := _guarantee(checker, lost)):
         return verdict
     what = verdict.observed.what
     noun = re.search(r"\w+s\b", what)  # The note has the whole phrase: "reads that saw a value".
-    seen = counted_phrase(verdict.observed.used, noun[0] if noun else what)
+    seen = format_count_phrase(verdict.observed.used, noun[0] if noun else what)
     return replace(verdict, holds=f"{guarantee} ({seen} checked)")
 
 
@@ -69,17 +69,17 @@ def _guarantee(checker: Checker, lost: str) -> str:
     match checker:
         case _ if not _is_stock(checker):
             return f"{checker.name} found no violation"
-        case _ if wrapped := getattr(checker, "checker", None):  # ``FromAnyBeginning``
+        case _ if wrapped := getattr(checker, "checker", None):  # ``AnyInitialStateChecker``
             return _guarantee(wrapped, lost)
         case TransactionChecker(models=models):
-            *others, last = map(model_named, models)
+            *others, last = map(canonical_model_name, models)
             if others:
                 return f"{', '.join(others)} and {last} hold"
             return f"the history is {last}" if last.endswith("serializable") else f"{last} holds"
         case WeakerChecker(condition=Condition.BOUNDED_STALENESS, staleness_max_ns=bound):
             return f"no read was more than {describe_duration(bound)} stale"
         case WeakerChecker(condition=condition):
-            return _CONDITIONS[condition]
+            return _CONDITION_GUARANTEES[condition]
         case _ if getattr(checker, "linearizable", False):  # ``SetFullChecker``
             return f"no element was {lost}, stale or invented"
         case TotalQueueChecker(exactly_once=True):

@@ -13,14 +13,14 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, replace_fields
 
 
-def despite_stalls(
-    judge: Callable[[History], Mapping[str, Verdict]], history: History, events: Iterable[Event]
+def check_discounting_stalls(
+    check: Callable[[History], Mapping[str, Verdict]], history: History, events: Iterable[Event]
 ) -> dict[str, Verdict]:
-    """Return ``judge(history)``, but only with violations that remain without the stalls.
+    """Return ``check(history)``, but only with violations that remain without the stalls.
 
     Nobody knows whether the nodes ran during a stall, so a violation must hold either way.
     """
-    verdicts = dict(judge(history))
+    verdicts = dict(check(history))
     stalls = [
         range(note.time - note.stalled_ns, note.time)
         for note in events
@@ -40,9 +40,9 @@ def despite_stalls(
     faults = (
         replace(it, began=shifted(it.began), ended=shifted(it.ended)) for it in history.faults
     )
-    without = History(tuple(ops), tuple(faults), shifted(history.last_reads_from), history.initial)
-    for name, verdict in judge(without).items():
+    adjusted = History(tuple(ops), tuple(faults), shifted(history.last_reads_from), history.initial)
+    for name, verdict in check(adjusted).items():
         if isinstance(first := verdicts[name], Invalid) and not isinstance(verdict, Invalid):
-            why = f"{first.anomalies[0].explanation}; but Hearsay itself did not run for a while"
-            verdicts[name] = Inconclusive(Cause.SIDE_EFFECT, why)
+            reason = f"{first.anomalies[0].explanation}; but Hearsay itself did not run for a while"
+            verdicts[name] = Inconclusive(Cause.SIDE_EFFECT, reason)
     return verdicts

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load
-from hearsay.base.mistakes import blaming, mistake_in, watched
+from hearsay.base.mistakes import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event
@@ -26,17 +26,17 @@ from hearsay.judging.diagnosis import (
     diagnose_by_messages,
     lost_addition,
 )
-from hearsay.judging.messages import NO_MESSAGES, Messages, recorded
-from hearsay.judging.traces import traces_of_run
+from hearsay.judging.messages import NO_MESSAGES, Messages, recorded_messages
+from hearsay.judging.traces import read_run_traces
 from hearsay.runs.options import RunOptions
-from hearsay.runs.project import in_project
+from hearsay.runs.project import resolve_in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
-ANSWER_MAX_S: Final = 120.0
+INSPECTOR_TIMEOUT_S: Final = 120.0
 
 
 class Inspector:
@@ -114,28 +114,30 @@ class Inspector:
         before ``routes`` and ``diagnose``, which may use what it has found out.
         """
         path = RunDirectory(self.directory).messages
-        return recorded(path, moments) if path.exists() else NO_MESSAGES
+        return recorded_messages(path, moments) if path.exists() else NO_MESSAGES
 
     def routes(self) -> Mapping[int, str]:
         """Return, by the index of an operation, a text that says which nodes handled it."""
         return {op.index: f"asked {op.node}" for op in self.history.ops if op.node}
 
 
-def inspect_run(
+def load_inspector(
     run: RunDirectory, record: RunRecord, events: Sequence[Event], history: History
 ) -> Inspector:
     """Return the inspector of a stored run; raise ``BadInput`` if a user's cannot be loaded."""
     assert run.is_trusted, "a stored run must not choose the code that is loaded"
-    return ask(inspector_class(record.options), run.path, record, events, history, kind=Inspector)
+    return call_inspector(
+        inspector_class(record.options), run.path, record, events, history, returns=Inspector
+    )
 
 
 def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
     """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
     if not run.traces():
-        return traces_of_run(run, run.read_record(), journal.events).events()
-    run = in_project(run, {"workload_place": None})
-    inspector = inspect_run(run, run.read_record(), journal.events, history_of(journal))
-    return ask(inspector.traces, kind=Mapping, each=Sequence)
+        return read_run_traces(run, run.read_record(), journal.events).events()
+    run = resolve_in_project(run, {"workload_place": None})
+    inspector = load_inspector(run, run.read_record(), journal.events, history_of(journal))
+    return call_inspector(inspector.traces, returns=Mapping, value_type=Sequence)
 
 
 def inspector_class(options: RunOptions) -> type[Inspector]:
@@ -155,16 +157,22 @@ def inspector_class(options: RunOptions) -> type[Inspector]:
     return found
 
 
-def ask(method: Callable[..., Answer], *arguments: object, kind: Any, each: Any = object) -> Answer:
-    """Call a method of an inspector, which must return a ``kind`` whose values are ``each``.
+def call_inspector(
+    method: Callable[..., T], *arguments: object, returns: Any, value_type: Any = object
+) -> T:
+    """Call a method of an inspector, which must return a ``returns`` whose values are ``value_type``.
 
     Raises:
         UserCodeFailed: The method is a user's, and raises, hangs or returns something else.
     """
-    what = method.__qualname__
-    with blaming(what, method):
-        answer = watched(partial(copy_context().run, method, *arguments), what, ANSWER_MAX_S)
-    values = answer.values() if isinstance(answer, Mapping) else ()
-    if not isinstance(answer, kind) or not all(isinstance(value, each) for value in values):
-        raise mistake_in(method, f"{what} returned {answer!r:.80}; see help(hearsay.Inspector)")
-    return answer
+    label = method.__qualname__
+    with wrap_user_errors(label, method):
+        result = call_with_watchdog(
+            partial(copy_context().run, method, *arguments), label, INSPECTOR_TIMEOUT_S
+        )
+    values = result.values() if isinstance(result, Mapping) else ()
+    if not isinstance(result, returns) or not all(
+        isinstance(value, value_type) for value in values
+    ):
+        raise user_error_in(method, f"{label} returned {result!r:.80}; see help(hearsay.Inspector)")
+    return result

@@ -8,26 +8,26 @@ from functools import partial
 from typing import TypeVar
 
 from hearsay.base.errors import BadInput
-from hearsay.checker.anomaly_times import in_time
+from hearsay.checker.anomaly_times import with_anomaly_times
 from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.fault_outcomes import check_faults
 from hearsay.checker.functions import FunctionChecker
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
-from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.judging.final_reads import _with_final_order, with_ending
+from hearsay.judging.final_reads import with_final_order, with_final_reads
 from hearsay.judging.guarantees import with_guarantee
 
-Judged = TypeVar("Judged", bound=Verdict | None)
+VerdictT = TypeVar("VerdictT", bound=Verdict | None)
 
 
-def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
+def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
     """Return the verdict of ``checker``; if it crashes, the verdict is inconclusive.
 
     Raises:
@@ -36,52 +36,54 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
 
     def check() -> Verdict:
         verdict = check_from_initial_state(checker, history, budget)
-        verdict = with_ending(verdict, checker, history)
-        verdict = _with_final_order(verdict, checker, history, budget)
-        return in_time(with_guarantee(verdict, checker), history)
+        verdict = with_final_reads(verdict, checker, history)
+        verdict = with_final_order(verdict, checker, history, budget)
+        return with_anomaly_times(with_guarantee(verdict, checker), history)
 
     try:
         return run_guarded(check)
-    except ForeignCall as error:
+    except UnknownCall as error:
         raise BadInput(str(error)) from error
 
 
-def judge_all(
+def run_checks(
     checkers: Mapping[str, Checker], history: History, budget: Budget
 ) -> dict[str, Verdict]:
-    """Return the verdict of each checker, by name, as ``judge`` does.
+    """Return the verdict of each checker, by name, as ``run_checker`` does.
 
     A user's functions go first. If one finds a violation, a search can only add evidence, so it
     gets no more time than the search for evidence has.
     """
-    first = {
-        name: judge(checker, history, budget)
+    user_verdicts = {
+        name: run_checker(checker, history, budget)
         for name, checker in checkers.items()
         if isinstance(checker, FunctionChecker)
     }
-    if any(isinstance(verdict, Invalid) for verdict in first.values()):
+    if any(isinstance(verdict, Invalid) for verdict in user_verdicts.values()):
         budget = replace(budget, deadline=budget.for_evidence().deadline)
     return {
-        name: first[name] if name in first else judge(checker, history, budget)
+        name: user_verdicts[name]
+        if name in user_verdicts
+        else run_checker(checker, history, budget)
         for name, checker in checkers.items()
     }
 
 
-def run_guarded(check: Callable[[], Judged]) -> Judged | Inconclusive:
+def run_guarded(check: Callable[[], VerdictT]) -> VerdictT | Inconclusive:
     """Return the verdict of ``check``; if it crashes, the verdict is inconclusive.
 
     Raises:
-        ForeignCall: The history has calls that the checker's model does not know.
+        UnknownCall: The history has calls that the checker's model does not know.
     """
     try:
         return check()
-    except (ForeignCall, BadInput):
+    except (UnknownCall, BadInput):
         raise
     except Exception as error:  # noqa: BLE001  A checker that crashes has proven nothing.
         return Inconclusive(Cause.CHECKER_CRASHED, f"{type(error).__name__}: {error}")
 
 
-def checks_of_journal(
+def journal_checks(
     events: Sequence[Event], history: History, traces: Mapping[str, Sequence[NodeEvent]]
 ) -> dict[str, Callable[[], Verdict]]:
     """Return the checks that every run gets whatever its workload, as functions keyed by name.
@@ -91,9 +93,9 @@ def checks_of_journal(
         traces: The events that each node recorded, if any.
     """
     checks: dict[str, Callable[[], Verdict]] = {
-        "answers": lambda: in_time(check_answers(history, events), history),
+        "answers": lambda: with_anomaly_times(check_answers(history, events), history),
         "liveness": partial(check_liveness, events, traces),
     }
-    if any(isinstance(event, Opened) and event.faults for event in events[:1]):
+    if any(isinstance(event, JournalHeader) and event.faults for event in events[:1]):
         checks["faults"] = partial(check_faults, events)
     return {name: partial(run_guarded, check) for name, check in checks.items()}

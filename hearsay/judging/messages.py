@@ -17,7 +17,7 @@ from hearsay.histories.cluster.messages import (
 )
 
 CLIENTS: Final = "clients"
-KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
+MESSAGE_KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
 """The kinds of Raft's messages, which have colours of their own."""
 
 ARROWS_MAX: Final = 12_000
@@ -54,17 +54,17 @@ class Messages:
 NO_MESSAGES: Final = Messages(arrows=(), remark="")
 
 
-def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Messages:
-    """Return the ``ARROWS_MAX`` messages (arrows) that were sent nearest to one of ``moments``.
+def nearest_messages(arrows: Iterable[Arrow], times_ns: Sequence[int], remark: str) -> Messages:
+    """Return the ``ARROWS_MAX`` messages (arrows) that were sent nearest to one of ``times_ns``.
 
-    Without ``moments``, return the earliest ones. At most ``ARROWS_MAX`` are held in memory.
+    Without ``times_ns``, return the earliest ones. At most ``ARROWS_MAX`` are held in memory.
     """
-    ordered = sorted(moments)
+    ordered = sorted(times_ns)
     count = 0
 
     def counted() -> Iterator[Arrow]:
         nonlocal count
-        for count, arrow in enumerate(arrows, start=1):  # noqa: B007  ``nearest`` reads it below.
+        for count, arrow in enumerate(arrows, start=1):  # noqa: B007  ``nearest_messages`` reads it below.
             yield arrow
 
     kept = nsmallest(
@@ -75,13 +75,13 @@ def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Mes
     kept.sort(key=lambda arrow: (arrow.departed, arrow.source, arrow.target))
     if count > len(kept):
         nearby = "those sent nearest to a violation (or to a fault, if there is no violation)"
-        which = nearby if moments else "the first ones"
+        which = nearby if times_ns else "the first ones"
         remark += f" Shows {len(kept):,} of {count:,} messages: {which}."
     return Messages(arrows=tuple(kept), remark=remark.strip())
 
 
-def recorded(path: Path, moments: Sequence[int]) -> Messages:
-    """Return the messages in a run's record that were sent nearest to ``moments``.
+def recorded_messages(path: Path, times_ns: Sequence[int]) -> Messages:
+    """Return the messages in a run's record that were sent nearest to ``times_ns``.
 
     Raises:
         HistoryError: The file cannot be read, or is malformed.
@@ -89,7 +89,7 @@ def recorded(path: Path, moments: Sequence[int]) -> Messages:
     remark = "A dashed line with a cross is a message that was lost, or under way at the end."
     if path.stat().st_size >= FILE_BYTES_MAX:
         remark += f" The record is full at {FILE_BYTES_MAX >> 20} MiB; later messages are missing."
-    return nearest(map(_arrow, read_messages(path)), moments, remark)
+    return nearest_messages(map(_arrow, read_messages(path)), times_ns, remark)
 
 
 def _arrow(message: RecordedMessage) -> Arrow:
@@ -108,7 +108,7 @@ def _arrow(message: RecordedMessage) -> Arrow:
     )
 
 
-def _distance(at: int, moments: Sequence[int]) -> int:
-    place = bisect_left(moments, at)
-    around = moments[max(0, place - 1) : place + 1]
-    return min((abs(at - moment) for moment in around), default=at)
+def _distance(at_ns: int, times_ns: Sequence[int]) -> int:
+    index = bisect_left(times_ns, at_ns)
+    around = times_ns[max(0, index - 1) : index + 1]
+    return min((abs(at_ns - time_ns) for time_ns in around), default=at_ns)

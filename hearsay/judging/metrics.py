@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from hearsay.base.mistakes import blaming, mistake_in, watched
-from hearsay.checker.functions import PATIENCE_PER_OP_S, PATIENCE_S
+from hearsay.base.mistakes import call_with_watchdog, user_error_in, wrap_user_errors
+from hearsay.checker.functions import TIMEOUT_PER_OP_S, TIMEOUT_S
 from hearsay.checker.metrics import (
     ALL_MSGS_PER_OP,
     AVAILABILITY,
@@ -34,7 +34,7 @@ METRICS_MAX: Final = 100
 
 def metrics_of(
     history: History,
-    chosen: Workload | None,
+    workload: Workload | None,
     limits: Sequence[MetricLimit],
     counts: MessageCounts | None,
 ) -> dict[str, Metric]:
@@ -55,27 +55,31 @@ def metrics_of(
     if counts is not None or any(limit.metric == AVAILABILITY for limit in limits):
         answered = sum(isinstance(op.outcome, Ok) for op in history.ops)
         metrics.append(Metric(AVAILABILITY, answered / ops))
-    if chosen is not None and chosen.measures:
-        seconds = round(PATIENCE_S + PATIENCE_PER_OP_S * ops, 1)
-        metrics += watched(lambda: list(_measure(chosen, history)), "metrics()", seconds)
+    if workload is not None and workload.measures:
+        seconds = round(TIMEOUT_S + TIMEOUT_PER_OP_S * ops, 1)
+        metrics += call_with_watchdog(
+            lambda: list(_measure(workload, history)), "metrics()", seconds
+        )
     return {metric.name: metric for metric in metrics}
 
 
-def judge_limits(
+def limit_verdicts(
     limits: Sequence[MetricLimit], metrics: Mapping[str, Metric], history: History
 ) -> dict[str, Verdict]:
     """Return the verdict on ``limits`` under its name; nothing if there are none."""
     return {LIMITS: check_limits(limits, metrics, history)} if limits else {}
 
 
-def _measure(chosen: Workload, history: History) -> Iterator[Metric]:
-    what = f"{type(chosen).__name__}.metrics()"
-    with blaming(what, chosen.metrics):
-        given: list[object] = [*islice(chosen.metrics(restore_calls(history, chosen)), METRICS_MAX)]
-    for each in given:
+def _measure(workload: Workload, history: History) -> Iterator[Metric]:
+    label = f"{type(workload).__name__}.metrics()"
+    with wrap_user_errors(label, workload.metrics):
+        results: list[object] = [
+            *islice(workload.metrics(restore_calls(history, workload)), METRICS_MAX)
+        ]
+    for each in results:
         match each:
             case Metric(str(), int() | float(), str()) if math.isfinite(each.value):
                 yield Metric(each.name, float(each.value), each.unit)
             case _:
-                wanted = 'a Metric("name", 1.5, "ms") with a finite value'
-                raise mistake_in(chosen.metrics, f"{what} gave {each!r:.80}, not {wanted}")
+                expected = 'a Metric("name", 1.5, "ms") with a finite value'
+                raise user_error_in(workload.metrics, f"{label} gave {each!r:.80}, not {expected}")

@@ -7,44 +7,44 @@ from typing import Final
 
 from hearsay.base.names import SECOND
 from hearsay.nemesis.catalogue import STOCK
-from hearsay.nemesis.faults.clock import DriftClock, SkewClock
+from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.operator import TransferLeadership
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.kinds import FaultKind, Simultaneous, always
+from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_forms
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader
 
-_GOSSIP: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
-_PULLS: Final = RpcFault(
+_DROP_HEARTBEATS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
+_DROP_PULLS: Final = RpcFault(
     RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
 )
-_TAKEOVERS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("TimeoutNowRPC",))
+_DROP_TIMEOUT_NOW: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("TimeoutNowRPC",))
 
 GOSSIP_CUT: Final = FaultKind(
     "heartbeats are lost, but all other messages arrive",
-    always(
-        Isolate(Leader(), how=_GOSSIP),
-        OneWay(All(), Leader(), how=_GOSSIP),
-        Isolate(All(), how=_GOSSIP),
+    fixed_forms(
+        Isolate(Leader(), how=_DROP_HEARTBEATS),
+        OneWay(All(), Leader(), how=_DROP_HEARTBEATS),
+        Isolate(All(), how=_DROP_HEARTBEATS),
     ),
 )
 PULL_CUT: Final = FaultKind(
     "pulls are lost, but all other messages arrive",
-    always(
-        Isolate(Leader(), how=_PULLS),
-        OneWay(Follower(), All(), how=_PULLS),
-        Isolate(Follower(), how=_PULLS),
+    fixed_forms(
+        Isolate(Leader(), how=_DROP_PULLS),
+        OneWay(Follower(), All(), how=_DROP_PULLS),
+        Isolate(Follower(), how=_DROP_PULLS),
     ),
 )
 TRANSFER_CUT: Final = FaultKind(
     "leadership is transferred while links that the transfer needs are cut",
-    always(
+    fixed_forms(
         *(
             Simultaneous((cut, TransferLeadership(Follower())))
             for cut in (
-                Isolate(Leader(), how=_TAKEOVERS),
-                Isolate(Leader(), how=_PULLS),  # The successor cannot catch up.
+                Isolate(Leader(), how=_DROP_TIMEOUT_NOW),
+                Isolate(Leader(), how=_DROP_PULLS),  # The successor cannot catch up.
                 OneWay(All(), Leader()),  # The leader does not learn that it has a successor.
             )
         )
@@ -52,17 +52,17 @@ TRANSFER_CUT: Final = FaultKind(
 )
 PAUSE_CUT: Final = FaultKind(
     "the leader is isolated and paused, so it wakes to calls before it hears of its successor",
-    always(Simultaneous((Isolate(Leader()), Pause(Leader())))),
+    fixed_forms(Simultaneous((Isolate(Leader()), Pause(Leader())))),
 )
 CLOCK_CUT: Final = FaultKind(
     "the leader is isolated while its clock is so slow that it outlasts its successor's election",
-    always(Simultaneous((DriftClock(Leader(), -500_000), Isolate(Leader())))),
+    fixed_forms(Simultaneous((ClockRate(Leader(), -500_000), Isolate(Leader())))),
 )
 CLOCK_FAILOVER: Final = FaultKind(
     "the leader is lost, and all wall clocks jump before another is elected",
-    always(
+    fixed_forms(
         *(
-            Simultaneous((loss, SkewClock(All(), offset_s * SECOND)))
+            Simultaneous((loss, ClockSkew(All(), offset_s * SECOND)))
             for loss, offset_s in (
                 (Isolate(Leader()), -3_600),
                 (Kill(Leader()), -3_600),
@@ -73,7 +73,7 @@ CLOCK_FAILOVER: Final = FaultKind(
 )
 """Only live nodes have wall clocks."""
 
-SIMULATED: Final = replace(
+SIMULATED_FAULTS: Final = replace(
     STOCK,
     kinds={
         **STOCK.kinds,

@@ -8,25 +8,25 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.wall_clock import deadline_after, spent_after
-from hearsay.campaign.jobs import Shrink, WorkerSettings
-from hearsay.campaign.simulator import Simulator, SmallRun
+from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
+from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
+from hearsay.campaign.simulator import ShrunkRun, Simulator
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.lab.exploration.explorers import explorer_of, plan_of
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.exploration.explorers import explorer_of, plan_for_mutant
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
     Regression,
     shrink_to_regression,
     store_regression,
 )
 from hearsay.lab.simulated.run import Plan, can_simulate, mutant_of, simulate
-from hearsay.lab.simulated.store import run_and_judge_simulated
-from hearsay.library.judged_run import JudgedRun
+from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.library.judged_run import RunResult
 from hearsay.library.progress import CHECK_SECONDS
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
@@ -40,7 +40,7 @@ SIMILAR_RUNS_MAX: Final = 10
 class RaftSimulator(Simulator):
     """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
 
-    def check(self, task: Task) -> None:
+    def validate(self, task: Task) -> None:
         mutant_of(_plan(task).options)
 
     def run(
@@ -51,8 +51,8 @@ class RaftSimulator(Simulator):
         check_seconds: float,
         keep_valid: bool = False,
         campaign: str = "",
-    ) -> JudgedRun:
-        return run_and_judge_simulated(
+    ) -> RunResult:
+        return analyze_simulated(
             store,
             simulate(_plan(task)),
             task.command(),
@@ -61,57 +61,61 @@ class RaftSimulator(Simulator):
             campaign=campaign,
         )
 
-    def shrink(self, place: WorkerSettings, item: Shrink) -> SmallRun | str:
-        judging = partial(_budget, place.budget.check_seconds)
-        spent = spent_after(place.budget.shrink_seconds)
-        is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
-        for plan in _similar_plans(place, item):
+    def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
+        make_budget = partial(_budget, settings.budget.check_seconds)
+        is_cpu_spent = cpu_deadline_after(settings.budget.shrink_seconds)
+        is_late = (
+            deadline_after(job.seconds_left) if job.seconds_left is not None else lambda: False
+        )
+        for plan in _similar_plans(settings, job):
             if not can_simulate(plan.options.bug):
                 return f"simulated runs cannot have the bug {plan.options.bug}"
-            if item.signature in signatures(simulate(plan).verdicts(judging())):
+            if job.signature in signatures(simulate(plan).verdicts(make_budget())):
                 found = shrink_to_regression(
-                    plan, judging, lambda: spent() or is_late(), item.signature
+                    plan, make_budget, lambda: is_cpu_spent() or is_late(), job.signature
                 )
-                return _store(place, item, found) if found else "no smaller run was found in time"
-        if item.task.live:
+                return _store(settings, job, found) if found else "no smaller run was found in time"
+        if job.task.live:
             return f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
         return "the run did not fail in the same way when repeated, so it is not deterministic"
 
-    def try_bug(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
-        return simulate(plan_of(seed, CATALOGUE[bug], guided=True)).verdicts(_budget(check_seconds))
+    def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
+        return simulate(plan_for_mutant(seed, CATALOGUE[bug], guided=True)).verdicts(
+            _budget(check_seconds)
+        )
 
 
-def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> JudgedRun:
+def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> RunResult:
     """Simulate and judge one run outside a campaign; store it unless it is valid."""
-    task = Task(number=0, live=False, seed=seed, given=dict(given))
-    simulated = simulate(draw_plan(seed, given, objects=objects))
-    return run_and_judge_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)
+    task = Task(number=0, live=False, seed=seed, given_options=dict(given))
+    simulated = simulate(sample_plan(seed, given, objects=objects))
+    return analyze_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)
 
 
 def _plan(task: Task) -> Plan:
-    return explorer_of(task.explore)(draw_plan(task.seed, task.given))
+    return explorer_of(task.explore)(sample_plan(task.seed, task.given_options))
 
 
-def _similar_plans(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
+def _similar_plans(settings: WorkerSettings, job: ShrinkJob) -> Iterator[Plan]:
     """Return the plan of a simulated run, or up to ``SIMILAR_RUNS_MAX`` plans like a live one."""
-    if not item.task.live:
-        return iter((_plan(item.task),))
-    run = RunDirectory(Path(place.store) / item.run)
-    return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
+    if not job.task.live:
+        return iter((_plan(job.task),))
+    run = RunDirectory(Path(settings.store) / job.run)
+    return islice(reseeded_plans(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 
 
-def _store(place: WorkerSettings, item: Shrink, regression: Regression) -> SmallRun:
+def _store(settings: WorkerSettings, job: ShrinkJob, regression: Regression) -> ShrunkRun:
     """Store the shrunk run together with its regression test."""
-    judged = store_regression(
-        RunStore(Path(place.store)),
+    result = store_regression(
+        RunStore(Path(settings.store)),
         regression,
-        f"hearsay shrink {item.run.rpartition('/')[2]}",
-        _budget(place.budget.check_seconds),
-        campaign=place.campaign,
+        f"hearsay shrink {job.run.rpartition('/')[2]}",
+        _budget(settings.budget.check_seconds),
+        campaign=settings.campaign,
     )
-    assert judged.directory is not None
-    shape = tuple(event.kind for event in judged.events if isinstance(event, FaultBegan))
-    return SmallRun(judged.directory, shape, regression.story)
+    assert result.directory is not None
+    fault_kinds = tuple(event.kind for event in result.events if isinstance(event, FaultBegan))
+    return ShrunkRun(result.directory, fault_kinds, regression.story)
 
 
 def _budget(seconds: float) -> Budget:

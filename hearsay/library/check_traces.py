@@ -9,25 +9,25 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.invariants import check_invariants, check_traces
 from hearsay.checker.verdict import Inconclusive, Verdict
-from hearsay.histories.formats.traces import traces_in
+from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_trace
-from hearsay.judging.traces import UNDECIDED, traces_of_files
-from hearsay.library.judgement import Judgement
+from hearsay.judging.traces import NO_INVARIANT_WARNING, read_trace_files
+from hearsay.library.judgement import Result
 
 
-def judge_traces(directory: Path, budget: Budget, *, are_complete: bool) -> Judgement:
+def check_trace_directory(directory: Path, budget: Budget, *, are_complete: bool) -> Result:
     """Judge the traces of the nodes in ``directory``.  Raises HistoryError."""
-    files = traces_in(directory)
-    traces = traces_of_files(files)
+    files = find_traces(directory)
+    traces = read_trace_files(files)
     verdict: Verdict | None
     if are_complete:
         events = {node: read_trace(path).events for node, path in files.items()}
         verdict = check_traces(events, budget=budget)
     else:
         verdict = check_invariants([partial(traces.record, deadline=budget.deadline)])
-    return Judgement(
-        verdicts={"raft": verdict or Inconclusive(Cause.NOTHING_TO_CHECK, UNDECIDED)},
+    return Result(
+        verdicts={"raft": verdict or Inconclusive(Cause.NOTHING_TO_CHECK, NO_INVARIANT_WARNING)},
         history=History(()),
         warnings=traces.warnings,
         _title=directory.resolve().name,

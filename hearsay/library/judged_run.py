@@ -17,14 +17,14 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.judging.analysis import analyze
-from hearsay.library.judgement import Judgement
+from hearsay.library.judgement import Result
 from hearsay.report.text import reason_lines
-from hearsay.report.writing import Stored, store_verdict
+from hearsay.report.writing import StoreResult, store_verdict
 from hearsay.runs.options import RunOptions
-from hearsay.runs.project import in_project
+from hearsay.runs.project import resolve_in_project
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
-from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.verdict_file import exit_code_of
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
 
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)
-class JudgedRun(Judgement):
-    """The run that `run` returns.  It is a `Judgement`, and so is true only if the run is valid.
+class RunResult(Result):
+    """The run that `run` returns.  It is a `Result`, and so is true only if the run is valid.
 
     It has the `history`, the path of the `report`, and the `command` that repeats it.
 
@@ -54,7 +54,7 @@ class JudgedRun(Judgement):
 
     @property
     def verdict(self) -> Self:
-        """The verdict: the run itself, since it is a `Judgement`."""
+        """The verdict: the run itself, since it is a `Result`."""
         return self
 
     @property
@@ -71,7 +71,7 @@ class JudgedRun(Judgement):
     @property
     def exit_code(self) -> ExitCode:
         """The command's exit code; never 0 for a run that is incomplete."""
-        code = of_verdict(self.overall)
+        code = exit_code_of(self.overall)
         return code if self.incomplete is None else worst((code, self.incomplete.code))
 
     def shrink_lines(self) -> list[str]:
@@ -81,11 +81,11 @@ class JudgedRun(Judgement):
             return []
         store = self.path.parents[1]
         name = str(self.path.relative_to(store))
-        words = ["hearsay", "shrink", name, "--store", str(store)]
-        return [f"shrink  {shlex.join(words)}"]
+        argv = ["hearsay", "shrink", name, "--store", str(store)]
+        return [f"shrink  {shlex.join(argv)}"]
 
     def _lines(self) -> Iterator[str]:
-        yield from Judgement._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
+        yield from Result._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
         if not self.anomalies:  # A client's exceptions show only here.
             yield from reason_lines(reasons_of(self.history))
         if self.incomplete is not None:
@@ -95,50 +95,50 @@ class JudgedRun(Judgement):
         yield from self.shrink_lines()
         yield f"repeat  {self.command}"
 
-    def _page(self) -> str:
+    def _render_report(self) -> str:
         if self.report is not None and self.report.is_file():
             return self.report.read_text(encoding="utf-8")
-        return Judgement._page(self)  # noqa: SLF001  The same.
+        return Result._render_report(self)  # noqa: SLF001  The same.
 
 
-def judge_run(
+def analyze_run(
     store: RunStore,
     run: RunDirectory,
     budget: Budget,
     *,
-    writes: bool = True,
+    save: bool = True,
     objects: UserObjects = NO_OBJECTS,
-) -> JudgedRun:
-    """Judge a stored run from its files; if ``writes``, store its verdict and write its report.
+) -> RunResult:
+    """Judge a stored run from its files; if ``save``, store its verdict and write its report.
 
     Raises:
         BadInput, HistoryError: See ``analyze``.
     """
     analysis = analyze(run, budget, objects=objects)
-    stored = store_verdict(store, run, analysis) if writes else Stored(analysis=analysis)
-    return JudgedRun(
+    stored = store_verdict(store, run, analysis) if save else StoreResult(analysis=analysis)
+    return RunResult(
         verdicts=stored.analysis.verdicts,
         history=restore_calls(analysis.history, analysis.workload),
         metrics=analysis.metrics,
         events=analysis.events,
         warnings=analysis.warnings,
         command=analysis.record.command,
-        report=run.report if writes and not stored.no_report else None,
-        no_report=stored.no_report,
+        report=run.report if save and not stored.report_error else None,
+        no_report=stored.report_error,
         options=analysis.record.options,
         directory=run,
         impact=analysis.impact,
-        unsaved=stored.unsaved,
+        unsaved=stored.save_error,
         _checkers=analysis.checkers,
     )
 
 
-def verdicts_on_nodes(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
+def node_verdicts_of(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
     """Return the verdicts on a stored run that do not depend on its workload's checkers."""
     return analyze(run, budget, with_workload=False).verdicts
 
 
-def own_workload_of(run: RunDirectory) -> Workload | None:
+def user_workload_of(run: RunDirectory) -> Workload | None:
     """Return the workload of a run if it is a user's, which the journal alone cannot load."""
-    options = in_project(run).read_record().options
+    options = resolve_in_project(run).read_record().options
     return workload_of(options) if options.workload_place else None

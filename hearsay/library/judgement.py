@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import replace_file, writing
+from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.checker.metrics import Metric
 from hearsay.checker.signature import signatures
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -20,7 +20,7 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.report.text import metric_lines, verdict_lines
-from hearsay.runs.verdict_file import encode_verdicts, of_verdict, sentence, word
+from hearsay.runs.verdict_file import encode_verdicts, exit_code_of, verdict_message, verdict_name
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -30,7 +30,7 @@ EMBEDDED_OPS_MAX: Final = 20_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)
-class Judgement:
+class Result:
     """The verdict that `check` returns.  It is true only if the history is valid.
 
     ```python
@@ -79,12 +79,12 @@ class Judgement:
     @property
     def word(self) -> str:
         """One of "valid", "invalid" and "inconclusive"."""
-        return word(self.overall)
+        return verdict_name(self.overall)
 
     @property
-    def sentence(self) -> str:
+    def message(self) -> str:
         """The verdict in one sentence, which begins with "Valid", "Invalid" or "Inconclusive"."""
-        return sentence(self.overall)
+        return verdict_message(self.overall)
 
     @property
     def anomalies(self) -> tuple[Anomaly, ...]:
@@ -100,7 +100,7 @@ class Judgement:
     @property
     def exit_code(self) -> ExitCode:
         """The command's exit code: 0 valid, 1 invalid, 3 inconclusive, 4 if Hearsay failed."""
-        return of_verdict(self.overall)
+        return exit_code_of(self.overall)
 
     def to_json(self) -> str:
         """Return the verdict of each checker with its evidence, as `--json` prints it."""
@@ -129,10 +129,10 @@ class Judgement:
             raise BadInput(
                 "only transactions have a dependency graph; use a workload such as list-append"
             )
-        from hearsay.checker.transactions.check import inferred_from
+        from hearsay.checker.transactions.check import infer_dependencies
         from hearsay.checker.transactions.dependency_graph import dependency_graph
 
-        inferred = inferred_from(self.history, checker.workload, checker.assumed)
+        inferred = infer_dependencies(self.history, checker.workload, checker.assumed)
         return dependency_graph(inferred, self.history)
 
     def write_report(self, path: str | PathLike[str]) -> Path:
@@ -142,16 +142,16 @@ class Judgement:
             ReportError: It could not be made or written.
         """
         file = Path(path)
-        page = self._page()
-        with writing(file, ReportError):
-            replace_file(file, page.encode("utf-8", "xmlcharrefreplace"))
+        page = self._render_report()
+        with wrap_os_errors(file, ReportError):
+            write_atomically(file, page.encode("utf-8", "xmlcharrefreplace"))
         return file
 
     def __bool__(self) -> bool:
         return self.exit_code is ExitCode.VALID
 
     def __str__(self) -> str:
-        return "\n".join((self.sentence, *self._lines()))
+        return "\n".join((self.message, *self._lines()))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__}: {self.exit_code.name.lower()}>"
@@ -159,7 +159,7 @@ class Judgement:
     def _repr_html_(self) -> str:
         evidence = escape("\n".join(self._lines()))
         shown = (
-            f'<p><strong style="color: {_IN_HTML[self.word]}">{escape(self.sentence)}</strong></p>'
+            f'<p><strong style="color: {_HTML_COLOURS[self.word]}">{escape(self.message)}</strong></p>'
             f'<pre style="white-space: pre-wrap">{evidence}</pre>'
         )
         if not 0 < len(self.history.ops) <= EMBEDDED_OPS_MAX:
@@ -167,7 +167,7 @@ class Judgement:
         return (
             f"{shown}<details{' open' if self.anomalies else ''}><summary>Report</summary>"
             f'<iframe sandbox="allow-scripts" style="width: 100%; height: 40em; border: 0"'
-            f' srcdoc="{escape(self._page())}"></iframe></details>'
+            f' srcdoc="{escape(self._render_report())}"></iframe></details>'
         )
 
     def report_lines(self) -> list[str]:
@@ -183,7 +183,7 @@ class Judgement:
         yield from (f"warning: {warning}" for warning in self.warnings)
         yield from self.report_lines()
 
-    def _page(self) -> str:
+    def _render_report(self) -> str:
         from hearsay.report.history_report import render_history
 
         return render_history(
@@ -199,4 +199,4 @@ class Judgement:
         )
 
 
-_IN_HTML: Final = {"valid": "#2e7d32", "invalid": "#d32f2f", "inconclusive": "#b26a00"}
+_HTML_COLOURS: Final = {"valid": "#2e7d32", "invalid": "#d32f2f", "inconclusive": "#b26a00"}

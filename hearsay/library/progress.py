@@ -15,13 +15,13 @@ EVIDENCE_SECONDS: Final = 10.0
 class CheckProgress:
     """A listener that is told how far a check has come.  This one shows nothing."""
 
-    def read(self, size: int) -> None:
+    def on_read(self, size: int) -> None:
         """Note that ``size`` more bytes of the file were read."""
 
-    def judging(self, operations: int) -> None:
+    def on_check(self, operations: int) -> None:
         """Note that the whole history was read and that its operations are being judged."""
 
-    def explaining(self) -> None:
+    def on_explain(self) -> None:
         """Note that the history is invalid, and that small evidence is being searched for."""
 
 
@@ -29,7 +29,7 @@ def budget_of(seconds: float, progress: CheckProgress) -> Budget:
     """Return a budget of ``seconds`` from now; the search for evidence gets time of its own."""
 
     def explaining() -> Deadline:
-        progress.explaining()
+        progress.on_explain()
         return deadline_after(EVIDENCE_SECONDS)
 
-    return Budget(deadline=deadline_after(seconds), explaining=explaining)
+    return Budget(deadline=deadline_after(seconds), on_violation=explaining)

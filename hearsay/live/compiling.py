@@ -10,14 +10,14 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.kernel_cache import receipt
+from hearsay.base.kernel_cache import stamp_file
 from hearsay.checker.base import Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX
-from hearsay.checker.models.catalogue import known_as
+from hearsay.checker.models.catalogue import identify_stock_model
 from hearsay.checker.transactions.checker import TransactionChecker
 
-SECONDS_MIN: Final = 10.0
+RUN_SECONDS_MIN: Final = 10.0
 """A shorter run would end before the compiler has finished much."""
 
 _NICENESS: Final = 15
@@ -26,8 +26,8 @@ _ROOT: Final = Path(__file__).parents[2]
 
 
 def samples_for(checkers: Iterable[Checker], seconds: float, rate_hz: float) -> list[str]:
-    """Return the names of the samples (see ``compile_kernels``) that a run should compile."""
-    if seconds < SECONDS_MIN or seconds * rate_hz <= SMALL_OPS_MAX:
+    """Return the names of the samples (see ``precompile``) that a run should compile."""
+    if seconds < RUN_SECONDS_MIN or seconds * rate_hz <= SMALL_OPS_MAX:
         return []
     names = []
     for checker in checkers:
@@ -35,18 +35,18 @@ def samples_for(checkers: Iterable[Checker], seconds: float, rate_hz: float) -> 
             names.append(checker.workload)
         elif isinstance(checker, LinearizabilityChecker):
             # Users' models need only the search, and every model's samples compile that.
-            names.append((known_as(checker.model) or ("counter",))[0])
-    return [name for name in names if (path := receipt(name)) and not path.exists()]
+            names.append((identify_stock_model(checker.model) or ("counter",))[0])
+    return [name for name in names if (path := stamp_file(name)) and not path.exists()]
 
 
 @contextmanager
-def compiling(samples: list[str]) -> Iterator[None]:
+def precompile_in_background(samples: list[str]) -> Iterator[None]:
     """Let a process of low priority compile the kernels for ``samples`` while the context lasts.
 
     If it fails or does not finish, the check compiles what it misses.
     """
     command = (sys.executable, "-m", "hearsay.compile_kernels", "--parent", str(os.getpid()))
-    with ExitStack() as ending:
+    with ExitStack() as cleanup:
         if samples:
             with suppress(OSError):
                 child = subprocess.Popen(  # noqa: S603  Our own module.
@@ -57,7 +57,7 @@ def compiling(samples: list[str]) -> Iterator[None]:
                     stderr=subprocess.DEVNULL,
                     process_group=0,
                 )
-                ending.callback(child.wait)
-                ending.callback(child.kill)
+                cleanup.callback(child.wait)
+                cleanup.callback(child.kill)
                 os.setpriority(os.PRIO_PROCESS, child.pid, _NICENESS)
         yield

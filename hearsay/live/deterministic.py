@@ -14,23 +14,23 @@ import msgspec
 from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.files import digest_of, read_json, replace_file, writing
+from hearsay.base.files import digest_of, read_json, wrap_os_errors, write_atomically
 from hearsay.base.names import Nanos
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import FOREVER
 from hearsay.live.executor import Watcher
-from hearsay.live.guest import _Asked, _attributes, _inside
-from hearsay.live.isolated import pass_on
+from hearsay.live.guest import GuestRequest, describe_attributes, guest_main
+from hearsay.live.isolated import dispatch_update
 from hearsay.live.run import Incomplete
 from hearsay.machine.first_process import START_NS
 from hearsay.machine.kernel import find_kernel
-from hearsay.machine.machine import Inheritance, MachineJob, call_inside
+from hearsay.machine.machine import HostContext, MachineJob, run_in_guest
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.resolve import RunSpec
-from hearsay.runs.project import move_of
+from hearsay.runs.project import find_relocation
 from hearsay.runs.store import RunDirectory
 
 
@@ -47,7 +47,7 @@ class MachineRecord(Struct, frozen=True, kw_only=True):
     kernel: str
     journal: str
     settings: MachineSettings
-    inheritance: Inheritance
+    inheritance: HostContext
     plan: Schedule
     stop_on_violation: bool
     interrupt_ns: int | None
@@ -58,14 +58,14 @@ class VirtualClock(RunClock):
     """The time of a run in a machine, as far as the machine has told it."""
 
     def __init__(self) -> None:
-        self.began_at = START_NS
-        self._now = 0
+        self.origin_ns = START_NS
+        self._now_ns = 0
 
     def now(self) -> Nanos:
-        return Nanos(self._now)
+        return Nanos(self._now_ns)
 
-    def set(self, now: int) -> None:
-        self._now = now
+    def set(self, now_ns: int) -> None:
+        self._now_ns = now_ns
 
 
 def read_machine(run: RunDirectory) -> MachineRecord:
@@ -76,13 +76,15 @@ def read_machine(run: RunDirectory) -> MachineRecord:
             f" {run.read_record().command}"
         )
     record = read_json(run.machine, MachineRecord)
-    move = move_of(run, repeats=True)
+    move = find_relocation(run, for_rerun=True)
     if move.old == move.new:
         return record
     # The original's search paths would lead to the programs and modules of the other checkout.
-    around = structs.replace(Inheritance.here(), folder=move.apply(record.inheritance.folder))
+    inheritance = structs.replace(
+        HostContext.current(), folder=move.apply(record.inheritance.folder)
+    )
     files = {move.apply(path): digest for path, digest in record.files.items()}
-    return structs.replace(record, inheritance=around, files=files)
+    return structs.replace(record, inheritance=inheritance, files=files)
 
 
 def run_deterministic(
@@ -96,18 +98,20 @@ def run_deterministic(
 ) -> Incomplete | None:
     """Do what ``run_live`` does, in a machine, which resolves the stored options again.
 
-    A replay names its ``original``.  Further errors are those of ``call_inside``.
+    A replay names its ``original``.  Further errors are those of ``run_in_guest``.
     """
     stop_on_violation = original.stop_on_violation if original else stop_on_violation
-    job = _job(_asked(run, spec.schedule, stop_on_violation=stop_on_violation), run, original)
+    job = _job(
+        _guest_request(run, spec.schedule, stop_on_violation=stop_on_violation), run, original
+    )
     listeners: dict[str, Callable[[Any], None]] = {
-        "news": partial(pass_on, watcher),
+        "news": partial(dispatch_update, watcher),
         "time": clock.set,
     }
     if original is None:  # A replay has the original's environment, and not this one.
-        listeners["attributes"] = partial(_require_same, _attributes(spec))
-    done = call_inside(job, run.path, listeners)
-    with writing(run.path):
+        listeners["attributes"] = partial(_require_same_attributes, describe_attributes(spec))
+    result = run_in_guest(job, run.path, listeners)
+    with wrap_os_errors(run.path):
         record = MachineRecord(
             kernel=digest_of(find_kernel()),
             journal=digest_of(run.journal),
@@ -115,11 +119,11 @@ def run_deterministic(
             inheritance=job.inheritance,
             plan=spec.schedule,
             stop_on_violation=stop_on_violation,
-            interrupt_ns=None if done.interrupt_ns == FOREVER else done.interrupt_ns,
-            files=done.files,
+            interrupt_ns=None if result.interrupt_ns == FOREVER else result.interrupt_ns,
+            files=result.digests,
         )
-        replace_file(run.machine, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
-    incomplete: Incomplete | None = done.answer
+        write_atomically(run.machine, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    incomplete: Incomplete | None = result.value
     return incomplete
 
 
@@ -132,51 +136,53 @@ def replay_until(
     not end in time); and the digests of the files that were read.
     """
     original = read_machine(run)
-    asked = _asked(run, original.plan, stop_on_violation=original.stop_on_violation)
+    request = _guest_request(run, original.plan, stop_on_violation=original.stop_on_violation)
     if command:
-        asked = structs.replace(asked, until_ns=until_ns, command=command)
-    job = structs.replace(_job(asked, run, original), until_ns=until_ns, lingers=bool(command))
-    done = call_inside(job, target.path, {})
-    if done.interrupt_ns < job.interrupt_ns:
+        request = structs.replace(request, until_ns=until_ns, command=command)
+    job = structs.replace(_job(request, run, original), until_ns=until_ns, lingers=bool(command))
+    result = run_in_guest(job, target.path, {})
+    if result.interrupt_ns < job.interrupt_ns:
         raise KeyboardInterrupt
-    return done.answer if isinstance(done.answer, tuple) else None, done.files
+    return result.value if isinstance(result.value, tuple) else None, result.digests
 
 
-def _asked(run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool) -> _Asked:
+def _guest_request(
+    run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool
+) -> GuestRequest:
     record = run.read_record()
     system = record.system_place or record.options.system
     # It must not matter whether the schedule was planned or read: planning leaves notes.
-    plain = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
-    return _Asked(
-        options=structs.replace(record.options, system=system, **plain),
+    normalized = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
+    return GuestRequest(
+        options=structs.replace(record.options, system=system, **normalized),
         schedule=schedules.encode(schedule).decode(),
         stop_on_violation=stop_on_violation,
     )
 
 
-def _job(asked: _Asked, run: RunDirectory, original: MachineRecord | None) -> MachineJob:
+def _job(request: GuestRequest, run: RunDirectory, original: MachineRecord | None) -> MachineJob:
     options = run.read_record().options
-    around = Inheritance.here()
+    inheritance = HostContext.current()
     if original is not None and Path(original.inheritance.folder).is_dir():
         # A replay may be started anywhere, but it must use the packages that are installed now.
-        modules = tuple(dict.fromkeys((*around.modules, *original.inheritance.modules)))
-        around = structs.replace(original.inheritance, modules=modules)
+        modules = tuple(dict.fromkeys((*inheritance.modules, *original.inheritance.modules)))
+        inheritance = structs.replace(original.inheritance, modules=modules)
     settings = original.settings if original else machine_settings(options.machine, options.seed)
     # Nodes start in no time here, so faults would always meet their timers in the same phase.
-    asked = structs.replace(asked, rest_s=derive(settings.seed, "rest").random())
+    request = structs.replace(request, rest_s=derive_rng(settings.seed, "rest").random())
     return MachineJob(
-        function=f"{_inside.__module__}:{_inside.__name__}",
-        argument=msgspec.json.encode(asked).decode(),
+        function=f"{guest_main.__module__}:{guest_main.__name__}",
+        argument=msgspec.json.encode(request).decode(),
         settings=settings,
-        inheritance=around,
+        inheritance=inheritance,
         interrupt_ns=(original and original.interrupt_ns) or FOREVER,
     )
 
 
-def _require_same(here: dict[str, str], inside: dict[str, str]) -> None:
+def _require_same_attributes(host: dict[str, str], guest: dict[str, str]) -> None:
     """Raise ``BadInput`` if the machine is about to test another configuration."""
-    for name in sorted(here | inside):
-        if (ours := here.get(name, "unset")) != (theirs := inside.get(name, "unset")):
+    for name in sorted(host | guest):
+        if (ours := host.get(name, "unset")) != (theirs := guest.get(name, "unset")):
             raise BadOption(
                 "--deterministic",
                 f"{name} is {ours:.80} here, but {theirs:.80} in the machine, which imports your"

@@ -19,9 +19,9 @@ from hearsay.driver.effects import (
     CloseClient,
     Dispatch,
     Effect,
+    ExpediteUndo,
     Finished,
     HealCluster,
-    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -29,16 +29,16 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.nemesis_steps import NemesisSteps
+from hearsay.driver.nemesis_steps import NemesisRunner
 from hearsay.histories.call import Call, Ok, Outcome, Txn
 from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
-from hearsay.live.system import SURVIVORS_MAX_S, LiveSystem
+from hearsay.live.system import DEGRADED_RECOVERY_TIMEOUT_S, LiveSystem
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.supervisor.call import AFTERMATH_NS
-from hearsay.nemesis.trigger import Occurrence
+from hearsay.nemesis.supervisor.call import SIDE_EFFECT_WINDOW_NS
+from hearsay.nemesis.trigger import TriggerEvent
 from hearsay.system_under_test.user_code.client import OperationClient
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
@@ -50,17 +50,17 @@ A step that hangs must not delay the healing of other faults. But a step may hav
 so the limit is longer than a usual start; a slower one goes on by itself.
 """
 
-LOST_MAX_S: Final = 0.5
+NO_QUORUM_TIMEOUT_S: Final = 0.5
 """The seconds that a system gets to recover if too many of its nodes are dead for good."""
 
 
 class Watcher(Protocol):
     """An observer of a live run, such as a progress display."""
 
-    def saw(self, event: Event) -> None: ...
+    def on_event(self, event: Event) -> None: ...
 
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        """Note that ``phase`` begins; ``over`` is its deadline, if it has a time limit."""
+    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        """Note that ``phase`` begins; ``deadline`` is its deadline, if it has a time limit."""
 
 
 class LiveRun:
@@ -85,30 +85,30 @@ class LiveRun:
         self._clients: dict[ProcessId, OperationClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
         self._closing: set[asyncio.Task[None]] = set()
-        self._nemesis = NemesisSteps(
+        self._nemesis = NemesisRunner(
             driver=driver,
             parts=system.parts,
             schedule=schedule,
             rng=rng,
             now=clock.now,
-            obey=self._tell,
-            patience=lambda: asyncio.timeout(STEP_TIMEOUT_S),
+            apply_effects=self._apply_and_wake,
+            timeout=lambda: asyncio.timeout(STEP_TIMEOUT_S),
         )
         self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
-        self._input = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._wait_until = Nanos(0)
         self._stalled_ns = stalled_ns()
         self._is_stall_over: Callable[[], bool] = lambda: True
         self._failure: BaseException | None = None
-        self._problem: str | None = None
+        self._abort_reason: str | None = None
         self._interrupts: set[str] = set()
         self.is_signalled = False
         """Whether the first interrupt of the run came from a signal."""
-        self._stuck = 0
+        self._connect_hangs = 0
         self._has_warned = False
-        self._overload_due = 0
+        self._next_overload_check_ns = 0
         self._starting: Collection[NodeId] = []
-        self._diversion: Callable[[], Awaitable[None]] | None = None
+        self._preemption: Callable[[], Awaitable[None]] | None = None
 
     async def run(self) -> str | None:
         """Run until the driver has finished.
@@ -118,25 +118,25 @@ class LiveRun:
 
         Raises:
             UnwritableHistory: The journal cannot be written.
-            OutOfControl, UserCodeFailed: A node could not be killed, paused or resumed.
+            ProcessControlError, UserCodeFailed: A node could not be killed, paused or resumed.
             EnvironmentFailure: The driver gave up by itself, because a stock generator raised.
         """
-        nemesis = self._task(self._take_steps())
-        self._system.nodes.on_death = self._node_died
-        self._system.nodes.on_starting = self._note_starting
+        nemesis = self._spawn(self._run_nemesis())
+        self._system.nodes.on_death = self._on_node_death
+        self._system.nodes.on_starting = self._record_starting
         try:
-            self._obey(self._driver.start(self._clock.now(), is_live=True))
+            self._apply_effects(self._driver.start(self._clock.now(), is_live=True))
             phase: Phase | None = None
             while not self._driver.finished:
-                self._obey(self._next_batch())
+                self._apply_effects(self._next_batch())
                 if self._driver.phase is not phase and self._driver.phase is not None:
                     phase = self._driver.phase
-                    self.watcher.enter_phase(phase, self._driver.phase_over)
+                    self.watcher.enter_phase(phase, self._driver.phase_deadline)
                 await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
-                if self._diversion is not None:
-                    await self._diversion()
+                if self._preemption is not None:
+                    await self._preemption()
         finally:
             self._system.nodes.on_death = None
             self._system.nodes.on_starting = lambda: None
@@ -145,15 +145,17 @@ class LiveRun:
                 client.abandon()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
-        is_explained = self._problem in self._interrupts or self._driver.mistake is not None
-        if self._problem is not None and not is_explained:
-            raise EnvironmentFailure(f"a bug in Hearsay, so there is no verdict: {self._problem}")
-        return self._problem
+        is_expected = self._abort_reason in self._interrupts or self._driver.user_error is not None
+        if self._abort_reason is not None and not is_expected:
+            raise EnvironmentFailure(
+                f"a bug in Hearsay, so there is no verdict: {self._abort_reason}"
+            )
+        return self._abort_reason
 
     def interrupt(self, reason: str) -> None:
         """Make no more calls, heal all faults, and finish."""
         self._interrupts.add(reason)
-        self._tell(self._driver.interrupt(reason, self._clock.now()))
+        self._apply_and_wake(self._driver.interrupt(reason, self._clock.now()))
 
     def interrupt_by_signal(self) -> None:
         """Handle SIGINT or SIGTERM."""
@@ -161,63 +163,65 @@ class LiveRun:
             self.is_signalled = True
         self.interrupt("interrupted")
 
-    def divert(self, work: Callable[[], Awaitable[None]]) -> None:
+    def preempt(self, work: Callable[[], Awaitable[None]]) -> None:
         """Begin and end no more calls or faults, but await ``work``, which must raise."""
-        self._diversion = work
-        self._input.set()
+        self._preemption = work
+        self._wakeup.set()
 
-    def note(self, text: str) -> None:
+    def record_note(self, text: str) -> None:
         """Write ``text`` into the journal."""
-        self._tell(self._driver.record_note(text, self._clock.now()))
+        self._apply_and_wake(self._driver.record_note(text, self._clock.now()))
 
-    def log_alarmed(self, node: str, line: str, pattern: str) -> None:
+    def on_log_alarm(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""
-        excuse = self._excuse(NodeId(node))
-        self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now(), excuse))
+        excuse = self._harness_interference(NodeId(node))
+        self._apply_and_wake(
+            self._driver.record_log_alarm(node, line, pattern, self._clock.now(), excuse)
+        )
 
-    def led_by(self, leader: str) -> None:
+    def on_leader(self, leader: str) -> None:
         """Record which node leads; "" if none does."""
         if self._driver.phase is Phase.MAIN:
             self._driver.record_leader(leader, self._clock.now())
-            self._input.set()
+            self._wakeup.set()
 
-    def notice(self, event: Occurrence) -> None:
+    def fire_triggers(self, event: TriggerEvent) -> None:
         """Fire the faults that wait for ``event``."""
-        if self._driver.notice(event, self._clock.now()):
-            self._input.set()
+        if self._driver.fire_triggers(event, self._clock.now()):
+            self._wakeup.set()
 
     # --- effects ---------------------------------------------------------------
 
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
-        effects = self._allow_for_stalls()
+        effects = self._record_stalls()
         completions = sorted(self._completions)
         self._completions = []
         for at_ns, process, outcome in completions:
-            ended = Nanos(at_ns - self._clock.began_at)
-            effects += self._driver.record_completion(process, outcome, ended)
+            completed = Nanos(at_ns - self._clock.origin_ns)
+            effects += self._driver.record_completion(process, outcome, completed)
         while True:  # At a high rate, more calls fall due while the driver makes these.
             *due, last = self._driver.poll(self._clock.now())
             effects += (*due, last)
             if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
                 return effects
 
-    def _allow_for_stalls(self) -> list[Effect]:
-        known = self._stalled_ns
+    def _record_stalls(self) -> list[Effect]:
+        previous_ns = self._stalled_ns
         self._stalled_ns = stalled_ns()
-        if self._stalled_ns == known:
+        if self._stalled_ns == previous_ns:
             return []
-        self._is_stall_over = loop_deadline(AFTERMATH_NS / 1e9)
-        return [*self._driver.record_stall(self._stalled_ns - known, self._clock.now())]
+        self._is_stall_over = loop_deadline(SIDE_EFFECT_WINDOW_NS / 1e9)
+        return [*self._driver.record_stall(self._stalled_ns - previous_ns, self._clock.now())]
 
-    def _excuse(self, *nodes: NodeId) -> str:
+    def _harness_interference(self, *nodes: NodeId) -> str:
         """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
-        self._obey(self._allow_for_stalls())
+        self._apply_effects(self._record_stalls())
         if not self._is_stall_over():
             return "Hearsay had not run for a while, and so had held up links and system calls"
-        return self._system.excuse(*nodes)
+        return self._system.harness_interference(*nodes)
 
-    def _obey(self, effects: Iterable[Effect]) -> None:
+    def _apply_effects(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""
         events: list[Event] = []
         calls: dict[ProcessId, Call] = {}
@@ -225,121 +229,127 @@ class LiveRun:
             match effect:
                 case WriteEvent():
                     if type(event := effect.event) is Completed:
-                        event = replace(event, node=self._clients[event.process].asked)
-                        events += self._warn_if_stuck(event) + self._note_overload(event)
+                        event = replace(event, node=self._clients[event.process].last_node)
+                        events += self._connect_hang_notes(event) + self._overload_notes(event)
                     elif type(event) is Stuck:
-                        event = replace(event, excuse=self._system.overload())
+                        event = replace(event, excuse=self._system.overload_reason())
                     events.append(event)
                 case Dispatch():
                     calls[effect.process] = effect.call
-                case OpenClient(process=process, contact=contact):
-                    self._clients[process] = self._system.client(process, contact)
+                case OpenClient(process=process, node_index=node_index):
+                    self._clients[process] = self._system.client(process, node_index)
                 case CloseClient(process=process):
                     calls.pop(process, None)
-                    self._close(process)
+                    self._close_client(process)
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.put_nowait(effect)
-                case Hurry():
-                    self._system.nodes.hurry.set()
+                case ExpediteUndo():
+                    self._system.nodes.skip_start_wait.set()
                 case WaitUntil(time=time):
                     self._wait_until = time
-                case Finished(problem=problem):
-                    self._problem = problem
+                case Finished(abort_reason=problem):
+                    self._abort_reason = problem
                 case _:
                     assert_never(effect)
         self._journal.write(*events)
         sent_ns = monotonic_ns()
         for process, call in calls.items():
-            self._clients[process].send(call, partial(self._complete, process, call, sent_ns))
+            self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))
         for event in events:
-            self.watcher.saw(event)
+            self.watcher.on_event(event)
 
-    def _tell(self, effects: tuple[Effect, ...]) -> None:
-        self._obey(effects)
-        self._input.set()
+    def _apply_and_wake(self, effects: tuple[Effect, ...]) -> None:
+        self._apply_effects(effects)
+        self._wakeup.set()
 
     async def _wait_for_input(self) -> None:
         if self._driver.finished:
             return
-        seconds = 0 if self._input.is_set() else (self._wait_until - self._clock.now()) / 1e9
-        self._input.clear()  # Even with input at hand, the other tasks get their turn.
-        timer = asyncio.get_running_loop().call_later(seconds, self._input.set)
+        seconds = 0 if self._wakeup.is_set() else (self._wait_until - self._clock.now()) / 1e9
+        self._wakeup.clear()  # Even with input at hand, the other tasks get their turn.
+        timer = asyncio.get_running_loop().call_later(seconds, self._wakeup.set)
         try:
-            await self._input.wait()
+            await self._wakeup.wait()
         finally:
             timer.cancel()
-        self._input.clear()
+        self._wakeup.clear()
 
-    def _task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.get_running_loop().create_task(work)
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_task_done)
         return task
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         # A bug or a full disk must end the run, and not vanish in a task that nobody awaits.
         if not task.cancelled() and (error := task.exception()) is not None:
             self._failure = self._failure or error
-            self._input.set()
+            self._wakeup.set()
 
     # --- calls -----------------------------------------------------------------
 
-    def _complete(
+    def _on_completion(
         self, process: ProcessId, call: Call, sent_ns: int, outcome: Outcome, at_ns: int
     ) -> None:
         # Of a transaction, only the steps that change something have no answer.
         steps = len(call.micro) if type(call) is Txn else 1
         if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
-            self._system.disks.acknowledged(NodeId(self._clients[process].asked), sent_ns)
+            self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)
         self._completions.append((at_ns, process, outcome))
-        self._input.set()
+        self._wakeup.set()
 
-    def _warn_if_stuck(self, ended: Completed) -> list[Note]:
+    def _connect_hang_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once, if the calls of all clients in a row have timed out connecting."""
-        is_stuck = self._clients[ended.process].connecting
-        self._stuck = 0 if type(ended.outcome) is Ok else self._stuck + is_stuck
-        if self._stuck < len(self._clients) or self._has_warned or self._system.is_asleep():
+        is_stuck = self._clients[completed.process].connecting
+        self._connect_hangs = 0 if type(completed.outcome) is Ok else self._connect_hangs + is_stuck
+        if (
+            self._connect_hangs < len(self._clients)
+            or self._has_warned
+            or self._system.is_down_or_paused()
+        ):
             return []
         self._has_warned = True
         text = (
-            f"all clients hung in connect() at {ended.time / 1e9:.1f} s, so nothing was tested"
+            f"all clients hung in connect() at {completed.time / 1e9:.1f} s, so nothing was tested"
             " meanwhile; give it a time limit, or lower Clients.connect_timeout_s"
         )
-        return [Note(time=ended.time, text=text, topic="clients")]
+        return [Note(time=completed.time, text=text, topic="clients")]
 
-    def _note_overload(self, ended: Completed) -> list[Note]:
+    def _overload_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once a second at most, if Hearsay may have made this call fail."""
-        if type(ended.outcome) is Ok or ended.time < self._overload_due:
+        if type(completed.outcome) is Ok or completed.time < self._next_overload_check_ns:
             return []
-        self._overload_due = ended.time + SECOND
-        text = self._system.overload()
-        return [Note(time=ended.time, text=text, topic="overload")] if text else []
+        self._next_overload_check_ns = completed.time + SECOND
+        text = self._system.overload_reason()
+        return [Note(time=completed.time, text=text, topic="overload")] if text else []
 
-    def _close(self, process: ProcessId) -> None:
+    def _close_client(self, process: ProcessId) -> None:
         client = self._clients.pop(process)
         client.abandon()
-        closing = self._task(client.close())
+        closing = self._spawn(client.close())
         self._closing.add(closing)
         closing.add_done_callback(self._closing.discard)
 
     # --- faults ----------------------------------------------------------------
 
-    async def _take_steps(self) -> None:
+    async def _run_nemesis(self) -> None:
         """Take the steps of the nemesis one after another; each ends before the next begins."""
         while True:
-            await self._take_step(await self._steps.get())
+            await self._run_nemesis_step(await self._steps.get())
 
-    async def _take_step(self, step: NemesisStep) -> None:
+    async def _run_nemesis_step(self, step: NemesisStep) -> None:
         now = self._clock.now
         match step:
             case Inject() | Undo() | HealCluster():
                 if isinstance(step, HealCluster):
                     self._system.polling.lag.record_healing()
-                await self._nemesis.take(step)
-                self._system.nodes.hurry.clear()
-                self._note_starting()
+                await self._nemesis.execute(step)
+                self._system.nodes.skip_start_wait.clear()
+                self._record_starting()
             case ProbeConnectivity():
-                self._allow_for_dead()
-                self._tell(self._driver.record_probe(await self._system.unreachable(), now()))
+                self._handle_dead_nodes()
+                self._apply_and_wake(
+                    self._driver.record_probe(await self._system.probe_connectivity(), now())
+                )
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
@@ -347,36 +357,39 @@ class LiveRun:
                 detail = state.reason or state.summary
                 excuse = ""
                 if not settled:
-                    excuse = self._excuse(*self._system.names) or self._system.overload()
-                self._tell(
+                    excuse = (
+                        self._harness_interference(*self._system.names)
+                        or self._system.overload_reason()
+                    )
+                self._apply_and_wake(
                     self._driver.record_settling(settled, detail, now(), state.waits, excuse)
                 )
             case _:
                 assert_never(step)
 
-    def _note_starting(self) -> None:
+    def _record_starting(self) -> None:
         if (starting := self._system.nodes.starting()) != self._starting:
             self._starting = starting
-            self._tell(self._driver.record_starting(starting, self._clock.now()))
+            self._apply_and_wake(self._driver.record_starting(starting, self._clock.now()))
 
-    def _node_died(
+    def _on_node_death(
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
     ) -> None:
-        excuse = self._excuse(NodeId(node))
+        excuse = self._harness_interference(NodeId(node))
         now = self._clock.now()
-        self._tell(
-            self._driver.node_died(
+        self._apply_and_wake(
+            self._driver.record_node_death(
                 node, status, last_lines, now, excuse=excuse, exit_status=exit_status
             )
         )
-        self._allow_for_dead()
+        self._handle_dead_nodes()
 
-    def _allow_for_dead(self) -> None:
+    def _handle_dead_nodes(self) -> None:
         """Tell the driver not to wait for nodes that have died, if there are any."""
-        if self._system.nodes.dead_for_good():
-            is_lost = self._system.is_lost()
+        if self._system.nodes.crashed():
+            lacks_quorum = self._system.lacks_quorum()
             now = self._clock.now()
-            timeout_s = LOST_MAX_S if is_lost else SURVIVORS_MAX_S
+            timeout_s = NO_QUORUM_TIMEOUT_S if lacks_quorum else DEGRADED_RECOVERY_TIMEOUT_S
             self._driver.shorten_recovery(Nanos(round(timeout_s * SECOND)), now)
-            if is_lost:
+            if lacks_quorum:
                 self._driver.end_paced_faults(now)

@@ -14,30 +14,30 @@ from typing import Final, NoReturn
 import msgspec
 from msgspec import Struct
 
-from hearsay.base.loading import names_code
+from hearsay.base.loading import is_import_path
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import FOREVER
 from hearsay.live.executor import LiveRun
-from hearsay.live.isolated import Reporter, run_isolated
+from hearsay.live.isolated import ForwardingWatcher, run_isolated
 from hearsay.live.run import Incomplete, run_live
 from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
-from hearsay.machine.first_process import INSIDE, START_NS, tell
+from hearsay.machine.first_process import GUEST_DIR, START_NS, send_to_host
 from hearsay.machine.machine import await_start
 from hearsay.nemesis import schedule as schedules
 from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
-from hearsay.system_under_test.hosts.host import on
+from hearsay.system_under_test.hosts.host import on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
 from hearsay.workloads.options import options_of
 
-COMMAND_MAX_S: Final = 60.0
+EXEC_TIMEOUT_S: Final = 60.0
 """The time limit of ``--exec``, in virtual time."""
 
-_DESCRIBER: Final = msgspec.json.Encoder(
+_ATTRIBUTE_ENCODER: Final = msgspec.json.Encoder(
     enc_hook=lambda it: (
         str(it) if isinstance(it, Path) else getattr(it, "__qualname__", type(it).__qualname__)
     ),
@@ -45,7 +45,7 @@ _DESCRIBER: Final = msgspec.json.Encoder(
 )
 
 
-class _Asked(Struct, frozen=True, kw_only=True):
+class GuestRequest(Struct, frozen=True, kw_only=True):
     """The run that the machine makes; at ``until_ns`` it runs ``command`` instead."""
 
     options: RunOptions
@@ -56,83 +56,83 @@ class _Asked(Struct, frozen=True, kw_only=True):
     command: str = ""
 
 
-def _attributes(spec: RunSpec) -> dict[str, str]:
+def describe_attributes(spec: RunSpec) -> dict[str, str]:
     """Describe the user's system and workload, but for what the options set on them."""
     options = spec.options
     described = {}
-    for place, owner, base, given in (
+    for import_path, owner, base, given in (
         (options.system, spec.system, System, options.settings),
         (options.workload, spec.workload, Workload, options.workload_options),
     ):
-        if not names_code(place):
+        if not is_import_path(import_path):
             continue
-        carried = {it.attribute for it in options_of(owner, base) if it.name in given}
-        for name in set(dir(owner)) - carried:
+        set_by_options = {it.attribute for it in options_of(owner, base) if it.name in given}
+        for name in set(dir(owner)) - set_by_options:
             is_computed = isinstance(getattr(type(owner), name, None), property | cached_property)
             if not is_computed and not name.startswith("__"):
                 with suppress(AttributeError, TypeError, RecursionError):
-                    text = _DESCRIBER.encode(getattr(owner, name)).decode()
+                    text = _ATTRIBUTE_ENCODER.encode(getattr(owner, name)).decode()
                     described[f"{type(owner).__name__}.{name}"] = text
     return described
 
 
-class _Looked(Exception):
+class _ExecFinished(Exception):
     """Ends a run after ``--exec``; its arguments are the command's output and exit code."""
 
 
-def _inside(argument: str) -> Incomplete | tuple[str, int | None] | None:
-    asked = msgspec.json.decode(argument, type=_Asked)
-    schedule = schedules.decode(asked.schedule.encode())
-    spec = resolve(asked.options, schedule)
+def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
+    request = msgspec.json.decode(argument, type=GuestRequest)
+    schedule = schedules.decode(request.schedule.encode())
+    spec = resolve(request.options, schedule)
     require_environment(spec)
-    tell("attributes", _attributes(spec))
-    run = RunDirectory(INSIDE)
+    send_to_host("attributes", describe_attributes(spec))
+    run = RunDirectory(GUEST_DIR)
     clock = RunClock()
-    clock.began_at = START_NS
+    clock.origin_ns = START_NS
     run.nodes.mkdir()
 
-    def on_begin(live: LiveRun, running: LiveSystem) -> None:
+    def on_begin(live: LiveRun, live_system: LiveSystem) -> None:
         # Every run sets this timer, or a replay with a command would differ from the start.
-        seconds = (asked.until_ns - clock.now()) / 1e9
-        look = partial(_look, asked.command, running)
-        asyncio.get_running_loop().call_later(seconds, live.divert, look)
+        seconds = (request.until_ns - clock.now()) / 1e9
+        execute = partial(_exec_command, request.command, live_system)
+        asyncio.get_running_loop().call_later(seconds, live.preempt, execute)
 
     live = partial(
         run_live,
         spec,
         run,
         clock,
-        stop_on_violation=asked.stop_on_violation,
-        rest_s=asked.rest_s,
+        stop_on_violation=request.stop_on_violation,
+        start_delay_s=request.rest_s,
         on_begin=on_begin,
     )
-    watcher = Reporter(partial(tell, "news"))
+    watcher = ForwardingWatcher(partial(send_to_host, "news"))
     await_start()
     try:
         if spec.system.network == "hosts":
             return run_isolated(live, watcher, run.path)
         return run_in_loop(live(watcher))
-    except _Looked as looked:
-        output, code = looked.args
+    except _ExecFinished as finished:
+        output, code = finished.args
         return output, code
 
 
-async def _look(command: str, running: LiveSystem) -> NoReturn:
-    output = INSIDE / "command.log"  # A pipe would stay open while a child of the command runs.
-    with on(running.harness), output.open("wb") as file:
+async def _exec_command(command: str, live_system: LiveSystem) -> NoReturn:
+    output = GUEST_DIR / "command.log"  # A pipe would stay open while a child of the command runs.
+    with on_host(live_system.harness_host), output.open("wb") as file:
         shell = await asyncio.create_subprocess_shell(
             command,
             stdout=file,
             stderr=file,
-            env=os.environ | dict(_variables(running.nodes.all)),
+            env=os.environ | dict(_node_env_vars(live_system.nodes.all)),
             start_new_session=True,
         )
     with suppress(TimeoutError):  # The command ends with the machine.
-        await asyncio.wait_for(shell.wait(), COMMAND_MAX_S)
-    raise _Looked(output.read_text(errors="replace"), shell.returncode)
+        await asyncio.wait_for(shell.wait(), EXEC_TIMEOUT_S)
+    raise _ExecFinished(output.read_text(errors="replace"), shell.returncode)
 
 
-def _variables(nodes: tuple[Node, ...]) -> Iterator[tuple[str, str]]:
+def _node_env_vars(nodes: tuple[Node, ...]) -> Iterator[tuple[str, str]]:
     """Yield the environment variables that tell a command where the nodes are."""
     yield "ADDRESSES", ",".join(f"{node.host}:{node.port()}" for node in nodes)
     for node in nodes:

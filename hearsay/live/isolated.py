@@ -14,47 +14,47 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event
 from hearsay.live.executor import Watcher
 from hearsay.live.run_loop import run_in_loop
-from hearsay.system_under_test.hosts.isolation import Tell, isolated
+from hearsay.system_under_test.hosts.isolation import Notify, call_in_namespaces
 from hearsay.system_under_test.processes import linux
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108  No file is made there.
 
 
 def run_isolated(
-    live: Callable[[Watcher], Coroutine[Any, Any, Answer]], watcher: Watcher, directory: Path
-) -> Answer:
+    live: Callable[[Watcher], Coroutine[Any, Any, T]], watcher: Watcher, directory: Path
+) -> T:
     """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.
 
     ``directory`` is that of the run.
     """
 
-    def work(tell: Tell) -> Answer:
+    def work(notify: Notify) -> T:
         # Programs name shared memory after process IDs, which are the same in parallel runs.
         if _SHARED_MEMORY.is_dir() and not directory.resolve().is_relative_to(_SHARED_MEMORY):
             linux.mount("tmpfs", str(_SHARED_MEMORY), "tmpfs")
-        return run_in_loop(live(Reporter(tell)))
+        return run_in_loop(live(ForwardingWatcher(notify)))
 
-    return isolated(work, partial(pass_on, watcher))
+    return call_in_namespaces(work, partial(dispatch_update, watcher))
 
 
-def pass_on(watcher: Watcher, news: bytes | tuple[Phase, Nanos]) -> None:
-    """Tell ``watcher`` what a ``Reporter`` has told."""
-    if isinstance(news, bytes):
-        watcher.saw(decode_event(news))
+def dispatch_update(watcher: Watcher, update: bytes | tuple[Phase, Nanos]) -> None:
+    """Tell ``watcher`` what a ``ForwardingWatcher`` has told."""
+    if isinstance(update, bytes):
+        watcher.on_event(decode_event(update))
     else:
-        watcher.enter_phase(*news)
+        watcher.enter_phase(*update)
 
 
 @dataclass(frozen=True, slots=True)
-class Reporter:
+class ForwardingWatcher:
     """A watcher that tells another process what it sees."""
 
-    tell: Tell
+    send: Notify
 
-    def saw(self, event: Event) -> None:
-        self.tell(encode_event(event))  # Not every class of a user's calls can be pickled.
+    def on_event(self, event: Event) -> None:
+        self.send(encode_event(event))  # Not every class of a user's calls can be pickled.
 
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        self.tell((phase, over))
+    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        self.send((phase, deadline))

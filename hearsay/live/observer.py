@@ -12,14 +12,14 @@ from typing import Any, Final
 import msgspec
 
 from hearsay.base.names import Nanos
-from hearsay.base.tasks import in_background
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, ProxyPort, Up
 from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.system import overrides
 
-LOOK_INTERVAL_S: Final = 0.005
+POLL_INTERVAL_S: Final = 0.005
 """The resolution of the stamps.  A look costs the same however much the nodes have logged."""
 
 LEADER_INTERVAL_S: Final = 0.25
@@ -33,7 +33,7 @@ class Observer:
         self._path = path
         self._now = now
         self._running: frozenset[str] = frozenset()
-        self._sizes: dict[str, int] = {}
+        self._log_bytes: dict[str, int] = {}
         self._leader = ""
         self._never_named_leader: bool | None = None
         """True if the system's ``leader`` was asked, always in vain."""
@@ -44,42 +44,46 @@ class Observer:
         ports = self._system.proxy_ports().items()
         self._write(*(ProxyPort(self._now(), node, port) for port, node in ports))
         try:
-            async with _repeating(self.look, LOOK_INTERVAL_S):
+            async with _periodically(self.poll_nodes, POLL_INTERVAL_S):
                 yield
         finally:
-            await self.look()
+            await self.poll_nodes()
 
     @asynccontextmanager
-    async def watching_leader(self, tell: Callable[[str], None]) -> AsyncIterator[None]:
-        """Ask the system now and then which node leads, and ``tell`` each answer."""
-        async with _repeating(partial(self.ask, tell), LEADER_INTERVAL_S):
+    async def watching_leader(self, notify: Callable[[str], None]) -> AsyncIterator[None]:
+        """Ask the system now and then which node leads, and ``notify`` each answer."""
+        async with _periodically(partial(self.poll_leader, notify), LEADER_INTERVAL_S):
             yield
 
-    async def look(self) -> None:
-        running = frozenset(filter(self._system.nodes.runs, self._system.names))
+    async def poll_nodes(self) -> None:
+        running = frozenset(filter(self._system.nodes.is_running, self._system.names))
         sizes = self._system.logs.sizes()
         now = self._now()
         self._write(
             *(Up(now, node) for node in sorted(running - self._running)),
-            *(LogSize(now, n, size) for n, size in sizes.items() if size != self._sizes.get(n, 0)),
+            *(
+                LogSize(now, n, size)
+                for n, size in sizes.items()
+                if size != self._log_bytes.get(n, 0)
+            ),
             *(Down(now, node) for node in sorted(self._running - running)),
         )
-        self._running, self._sizes = running, sizes
+        self._running, self._log_bytes = running, sizes
 
-    async def ask(self, tell: Callable[[str], None]) -> None:
+    async def poll_leader(self, notify: Callable[[str], None]) -> None:
         system = self._system
         if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
-            tell(system.polling.leader() or "")
+            notify(system.polling.leader() or "")
             return
-        tell(leader := await system.guarded.presumed_leader(system.nodes.all))
+        notify(leader := await system.guarded.presumed_leader(system.nodes.all))
         self._never_named_leader = not leader and self._never_named_leader is not False
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))
 
-    def complaints(self) -> Iterator[Note]:
+    def warnings(self) -> Iterator[Note]:
         """Say which of the system's methods never gave a useful answer."""
-        for text in self._system.polling.complaints():
+        for text in self._system.polling.warnings():
             yield Note(time=self._now(), text=text, topic="polls")
         if self._never_named_leader:
             yield Note(time=self._now(), text="leader() never named a node", topic="leader")
@@ -92,7 +96,7 @@ class Observer:
 
 
 @asynccontextmanager
-async def _repeating(
+async def _periodically(
     step: Callable[[], Coroutine[Any, Any, None]], seconds: float
 ) -> AsyncIterator[None]:
     async def repeat() -> None:
@@ -100,7 +104,7 @@ async def _repeating(
             await step()
             await pause(seconds)
 
-    task = in_background(repeat())
+    task = spawn(repeat())
     try:
         yield
     finally:

@@ -10,10 +10,10 @@ from hearsay.base.errors import BadOption
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
-from hearsay.checker.models.shortcuts import watching
+from hearsay.checker.models.shortcuts import with_watchdog
 from hearsay.checker.verdict import Anomaly
 from hearsay.driver.driver import Phase
 from hearsay.histories.cluster.event import Completed, Event, Invoked
@@ -42,7 +42,7 @@ class StopOnViolation:
     """A watcher that stops the run when a monitor finds a violation.
 
     Attributes:
-        mistake: The mistake in a user's model that stopped the run, if one did.
+        user_error: The mistake in a user's model that stopped the run, if one did.
     """
 
     def __init__(
@@ -55,32 +55,34 @@ class StopOnViolation:
         self._watcher = watcher
         self._monitor: LinearizabilityMonitor[Any] | None = monitor
         self._stop = stop
-        self.mistake: UserCodeFailed | None = None
+        self.user_error: UserCodeFailed | None = None
 
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        self._watcher.enter_phase(phase, over)
+    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        self._watcher.enter_phase(phase, deadline)
 
-    def saw(self, event: Event) -> None:
-        self._watcher.saw(event)
+    def on_event(self, event: Event) -> None:
+        self._watcher.on_event(event)
         if self._monitor is None:
             return
         try:
-            anomaly = watching(self._monitor.model, partial(self._judge, self._monitor, event))
-        except ForeignCall:
+            anomaly = with_watchdog(
+                self._monitor.model, partial(self._check_event, self._monitor, event)
+            )
+        except UnknownCall:
             # The model does not know this call.  The final check will say so; until then the run
             # goes on without a monitor.
             self._monitor = None
             return
-        except UserCodeFailed as mistake:
-            self._monitor, self.mistake = None, mistake
-            self._stop(str(mistake))
+        except UserCodeFailed as user_error:
+            self._monitor, self.user_error = None, user_error
+            self._stop(str(user_error))
             return
         if anomaly is not None:
             self._monitor = None
             self._stop(f"stopped at a violation: {anomaly.explanation}")
 
     @staticmethod
-    def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
+    def _check_event(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
         match event:
             case Invoked(process=process, call=call, time=time):
                 return monitor.record_invocation(process, call, time)

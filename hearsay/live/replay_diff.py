@@ -8,7 +8,7 @@ from pathlib import Path
 
 from hearsay.base.files import digest_of
 from hearsay.base.names import MS
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import read_journal
 from hearsay.live.deterministic import read_machine
 from hearsay.machine.kernel import find_kernel
@@ -43,7 +43,9 @@ def _lines_until(run: RunDirectory, until_ns: int) -> int:
     # A few system calls lie between an event and the writing of its line, and each may stall.
     stall_ns = settings.stall_us * 1_000 if settings.stall_every else 0
     written_ns = until_ns - 10 * (MS + settings.call_ns + stall_ns)
-    times = (0 if isinstance(it, Opened) else it.time for it in read_journal(run.journal).events)
+    times = (
+        0 if isinstance(it, JournalHeader) else it.time for it in read_journal(run.journal).events
+    )
     due = list(takewhile(lambda time: time <= written_ns, times))
     return len(due) if any(due) else 0  # The lines of time 0 are written later than that.
 

@@ -15,11 +15,11 @@ from functools import partial
 
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import replace_file
+from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.mistakes import blaming, mistake_in, watched
+from hearsay.base.mistakes import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.names import Nanos
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.base.wall_clock import RunClock, pause
 from hearsay.driver.driver import Driver
 from hearsay.histories.cluster.event import Note
@@ -31,18 +31,18 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
-from hearsay.planning.driver_setup import as_used, driver_of, opening_of
-from hearsay.planning.faults import left_out
+from hearsay.planning.driver_setup import actual_schedule, journal_header, make_driver
+from hearsay.planning.faults import describe_omitted_faults
 from hearsay.planning.resolve import RunSpec
-from hearsay.planning.system_file import on_network
+from hearsay.planning.system_file import with_network
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.trace_digests import seal
-from hearsay.runs.workload_file import clients_of
+from hearsay.runs.trace_digests import write_trace_digests
+from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.definition import recovery_timeout_s
-from hearsay.system_under_test.processes.errors import LiveError, SideEffect
+from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError
 from hearsay.system_under_test.system import System, overrides
-from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
+from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 
@@ -76,7 +76,7 @@ async def run_live(
     watcher: Watcher,
     *,
     stop_on_violation: bool = False,
-    rest_s: float = 0,
+    start_delay_s: float = 0,
     on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
 ) -> Incomplete | None:
     """Run a cluster with clients and faults; write the journal and the traces to ``run``.
@@ -85,7 +85,7 @@ async def run_live(
 
     Args:
         stop_on_violation: If true, end the run as soon as a violation is certain.
-        rest_s: How long the nodes are left alone after their start.
+        start_delay_s: How long the nodes are left alone after their start.
         on_begin: Called when the nodes are ready, before the first call.
 
     Returns:
@@ -99,59 +99,59 @@ async def run_live(
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
-    options, chosen, schedule = spec.options, spec.workload, spec.schedule
-    system = _for_run(spec.system, options)
-    monitor = monitor_for(chosen.name, spec.checkers) if stop_on_violation else None
+    options, workload, schedule = spec.options, spec.workload, spec.schedule
+    system = _call_for_run(spec.system, options)
+    monitor = monitor_for(workload.name, spec.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
-    driver = driver_of(
+    driver = make_driver(
         options,
-        chosen,
+        workload,
         schedule,
         recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
-        first_read=chosen.first_read,
+        first_read=workload.first_read,
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
     )
     stopper: StopOnViolation | None = None
-    _allow_many_connections()
+    _raise_nofile_limit()
     ports = ExitStack()
     try:
-        running = _system(options, chosen, schedule, run, system, clock=clock)
-        ports.callback(running.release_ports)
-        running.polling.next_fault = driver.next_fault
+        live_system = _make_live_system(options, workload, schedule, run, system, clock=clock)
+        ports.callback(live_system.release_ports)
+        live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
-            JournalWriter(run.journal, opening_of(options, schedule)) as journal,
+            JournalWriter(run.journal, journal_header(options, schedule)) as journal,
             LoopErrors() as errors,
         ):
-            notes = left_out(options, spec.catalogue)
+            notes = describe_omitted_faults(options, spec.catalogue)
             journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
-            async with AsyncExitStack() as stopping, errors.cancelling():
-                observer = Observer(running, run.observations, clock.now)
-                await stopping.enter_async_context(observer.watching_nodes())
-                await stopping.enter_async_context(running)
-                await pause(rest_s)
-                await _await_first_settling(options, run, running)
-                driver.extend_recovery(Nanos(round(running.nodes.patience_s * 1e9)))
+            async with AsyncExitStack() as stack, errors.cancel_on_error():
+                observer = Observer(live_system, run.observations, clock.now)
+                await stack.enter_async_context(observer.watching_nodes())
+                await stack.enter_async_context(live_system)
+                await pause(start_delay_s)
+                await _await_first_settling(options, run, live_system)
+                driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
                 live = LiveRun(
                     driver=driver,
-                    system=running,
+                    system=live_system,
                     schedule=schedule,
                     journal=journal,
                     clock=clock,
-                    rng=derive(options.seed, "injection"),
+                    rng=derive_rng(options.seed, "injection"),
                     watcher=watcher,
                 )
                 if monitor is not None:
                     live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
-                _report_to(live, running, schedule)
-                if running.polling.knows_roles() or overrides(system, "leader"):
-                    await stopping.enter_async_context(observer.watching_leader(live.led_by))
-                on_begin(live, running)
-                problem = await _interruptible(live)
-                await running.polling.finish(may_wait=problem is None)
-                journal.write(*observer.complaints())
-        running.guarded.check()
-    except SideEffect as error:
+                _wire_callbacks(live, live_system, schedule)
+                if live_system.polling.knows_roles() or overrides(system, "leader"):
+                    await stack.enter_async_context(observer.watching_leader(live.on_leader))
+                on_begin(live, live_system)
+                abort_reason = await _run_interruptibly(live)
+                await live_system.polling.finish(may_wait=abort_reason is None)
+                journal.write(*observer.warnings())
+        live_system.guarded.raise_user_error()
+    except HarnessInterference as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)
     except NeedsHosts as error:
         raise BadOption("--system", str(error)) from error
@@ -160,30 +160,30 @@ async def run_live(
     finally:
         ports.close()
         _store_actual_schedule(spec, run, driver)
-    seal(run)
-    if mistake := driver.mistake or (stopper and stopper.mistake):
-        raise mistake
-    if running.guarded.wrong is not None:
-        return Incomplete(running.guarded.wrong, EarlyEnd.USER_ERROR)
-    if problem is None:
+    write_trace_digests(run)
+    if user_error := driver.user_error or (stopper and stopper.user_error):
+        raise user_error
+    if live_system.guarded.user_error is not None:
+        return Incomplete(live_system.guarded.user_error, EarlyEnd.USER_ERROR)
+    if abort_reason is None:
         return None
-    return Incomplete(problem, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+    return Incomplete(abort_reason, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
 
 
 def _store_actual_schedule(spec: RunSpec, run: RunDirectory, driver: Driver) -> None:
     """Replace the planned schedule if the driver has chosen the times of its faults."""
     if spec.schedule.is_paced or spec.options.fault_time is not None:
         with suppress(OSError):  # The journal reports a full disk.
-            replace_file(run.schedule, schedules.encode(as_used(spec.schedule, driver)))
+            write_atomically(run.schedule, schedules.encode(actual_schedule(spec.schedule, driver)))
 
 
-def _report_to(live: LiveRun, running: LiveSystem, schedule: Schedule) -> None:
+def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) -> None:
     """Let ``live`` learn of what happens at the nodes from now on."""
-    running.guarded.on_wrong = live.interrupt
-    running.disks.on_note = live.note
-    running.on_alarm = live.log_alarmed
-    awaited = {type(step.when) for step in schedule.steps if step.when is not None}
-    running.events.begin(awaited, live.notice)
+    live_system.guarded.on_user_error = live.interrupt
+    live_system.disks.on_note = live.record_note
+    live_system.on_alarm = live.on_log_alarm
+    trigger_types = {type(step.when) for step in schedule.steps if step.when is not None}
+    live_system.events.start(trigger_types, live.fire_triggers)
 
 
 async def _await_first_settling(options: RunOptions, run: RunDirectory, system: LiveSystem) -> None:
@@ -194,57 +194,61 @@ async def _await_first_settling(options: RunOptions, run: RunDirectory, system: 
         EnvironmentFailure: The system did not settle in time.
     """
     timeout_s = recovery_timeout_s(system.guarded.system)
-    obstacle = (await system.settle(timeout_s)).reason
+    reason = (await system.settle(timeout_s)).reason
     await system.polling.catch_up()  # The first fault may aim at the leader.
-    system.guarded.check()
-    if obstacle is not None and options.bug is None:  # A planted bug may well be the reason.
+    system.guarded.raise_user_error()
+    if reason is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system did not settle within {timeout_s:g} s of its start (recovery_timeout_s),"
-            f" so nothing was tested: {obstacle}; see the logs in {run.nodes}"
+            f" so nothing was tested: {reason}; see the logs in {run.nodes}"
         )
 
 
-def _for_run(system: System, options: RunOptions) -> System:
+def _call_for_run(system: System, options: RunOptions) -> System:
     system = copy.copy(system)
-    with blaming("--system: for_run()", system.for_run):
-        made: object = watched(partial(system.for_run, options), "for_run()", QUESTION_MAX_S)
-    if not isinstance(made, System):
-        raise mistake_in(system.for_run, f"--system: for_run() returned {made!r}, not a System")
-    return on_network(made, system.network)
+    with wrap_user_errors("--system: for_run()", system.for_run):
+        configured: object = call_with_watchdog(
+            partial(system.for_run, options), "for_run()", QUERY_TIMEOUT_S
+        )
+    if not isinstance(configured, System):
+        raise user_error_in(
+            system.for_run, f"--system: for_run() returned {configured!r}, not a System"
+        )
+    return with_network(configured, system.network)
 
 
-def _system(
+def _make_live_system(
     options: RunOptions,
-    chosen: Workload,
+    workload: Workload,
     schedule: Schedule,
     run: RunDirectory,
     system: System,
     *,
     clock: RunClock,
 ) -> LiveSystem:
-    running = LiveSystem(
+    live_system = LiveSystem(
         system,
         options.nodes,
         run.nodes,
-        derive(options.seed, "system"),
-        contact=clients_of(options).clients,
-        workload=chosen.name,
+        derive_rng(options.seed, "system"),
+        routing=client_options_of(options).clients,
+        workload=workload.name,
         clock=clock,
         faults=[step.fault for step in schedule.steps],
         messages=run.messages,
     )
-    running.guarded.shapes = shapes_of(chosen.answers)
-    running.polling.on_poll = partial(append_poll, run.polls)
-    return running
+    live_system.guarded.shapes = shapes_of(workload.answers)
+    live_system.polling.on_poll = partial(append_poll, run.polls)
+    return live_system
 
 
-def _allow_many_connections() -> None:
+def _raise_nofile_limit() -> None:
     """Raise the limit of open files: a cut link keeps its dead connections open until it heals."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
-async def _interruptible(live: LiveRun) -> str | None:
+async def _run_interruptibly(live: LiveRun) -> str | None:
     """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
 
     Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
@@ -253,10 +257,10 @@ async def _interruptible(live: LiveRun) -> str | None:
     if threading.current_thread() is not threading.main_thread():
         return await live.run()  # Only the main thread can handle signals.
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, live.interrupt_by_signal)
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(signum, live.interrupt_by_signal)
     try:
         return await live.run()
     finally:
-        for number in (signal.SIGINT, signal.SIGTERM):
-            loop.add_signal_handler(number, lambda: None)
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            loop.add_signal_handler(signum, lambda: None)

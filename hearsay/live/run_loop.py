@@ -13,9 +13,9 @@ from typing import Any, Final, TypeVar
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.system_under_test.hosts.host import HostLoop
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
-BEAT_NS: Final = 100_000_000
+TICK_NS: Final = 100_000_000
 STALL_MIN_NS: Final = 1_000_000_000
 """The loop reads its clock at least at each beat, so a gap of this length is a *stall*."""
 
@@ -26,30 +26,30 @@ class RunLoop(HostLoop):
     def __init__(self, clock: Callable[[], int] = monotonic_ns) -> None:
         super().__init__()
         self._clock = clock
-        self._read_at = clock()
+        self._last_read_ns = clock()
         self._stalled_ns = 0
-        self._beat()
+        self._tick()
 
     def time(self) -> float:
-        before = self._read_at
-        self._read_at = self._clock()
-        if self._read_at - before >= STALL_MIN_NS:
-            self._stalled_ns += self._read_at - before - BEAT_NS
-        return (self._read_at - self._stalled_ns) / 1e9
+        previous_ns = self._last_read_ns
+        self._last_read_ns = self._clock()
+        if self._last_read_ns - previous_ns >= STALL_MIN_NS:
+            self._stalled_ns += self._last_read_ns - previous_ns - TICK_NS
+        return (self._last_read_ns - self._stalled_ns) / 1e9
 
     def stalled_ns(self) -> int:
         """Return the length of all stalls until now."""
         self.time()
         return self._stalled_ns
 
-    def _beat(self) -> None:
-        self.call_later(BEAT_NS / 1e9, self._beat)
+    def _tick(self) -> None:
+        self.call_later(TICK_NS / 1e9, self._tick)
 
 
-def run_in_loop(work: Coroutine[Any, Any, Answer]) -> Answer:
+def run_in_loop(coroutine: Coroutine[Any, Any, T]) -> T:
     """Do what ``asyncio.run`` does, in a new ``RunLoop``."""
     with asyncio.Runner(loop_factory=RunLoop) as runner:
-        return runner.run(work)
+        return runner.run(coroutine)
 
 
 def stalled_ns() -> int:

@@ -15,46 +15,46 @@ from typing import Any, Final, Self, assert_never
 from hearsay.base.errors import BadInput
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
-from hearsay.base.tasks import all_of, in_background
+from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
-from hearsay.live.events import EventWatch
+from hearsay.live.events import TriggerEventWatcher
 from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.links.links import Links
-from hearsay.nemesis.links.maelstrom.network import Stations
-from hearsay.nemesis.links.network import Network, NodeViews, Proxies
-from hearsay.nemesis.links.switch.hosts import Hosts
+from hearsay.nemesis.links.maelstrom.network import StdioNetwork
+from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
+from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.nemesis.operator import Operator
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
-from hearsay.system_under_test.node import OUTPUT
-from hearsay.system_under_test.nodes.logs import LogFollower, LogWatch
+from hearsay.system_under_test.node import LOG_FILE
+from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
-from hearsay.system_under_test.nodes.polling import Polling
-from hearsay.system_under_test.processes.errors import ProcessFailed, SideEffect
+from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.processes.errors import HarnessInterference, ProcessFailed
 from hearsay.system_under_test.system import Settling, System, knows_leader, overrides
 from hearsay.system_under_test.user_code.client import Connections, OperationClient, RoutedClient
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import logging_to
 from hearsay.workloads.client_options import Contact
 
-LOOK_INTERVAL_S: Final = 0.25
+WATCH_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
 
-STRANDED_MAX_S: Final = 6.0
+REBOOTSTRAP_AFTER_S: Final = 6.0
 """The seconds for which no node of a healed cluster may be ready before it is bootstrapped anew."""
 
-SURVIVORS_MAX_S: Final = 4.0
+DEGRADED_RECOVERY_TIMEOUT_S: Final = 4.0
 """The seconds that the others get to recover if a node is dead for good."""
 
-PATIENCE_FACTOR: Final = 2
+RESTART_TIMEOUT_FACTOR: Final = 2
 """A restart or a recovery may always take this many times as long as the first start did."""
 
 
@@ -63,7 +63,7 @@ class LiveSystem:
 
     Attributes:
         parts: What faults act on.
-        harness: The host from which all nodes can be reached, if there are hosts.
+        harness_host: The host from which all nodes can be reached, if there are hosts.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
     """
 
@@ -74,7 +74,7 @@ class LiveSystem:
         directory: Path,
         rng: random.Random,
         *,
-        contact: Contact = Contact.PINNED,
+        routing: Contact = Contact.PINNED,
         workload: str = "",
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
@@ -87,7 +87,7 @@ class LiveSystem:
             nodes: The number of nodes.
             directory: Gets one directory for each node.
             rng: Makes the random choices of link delays and file damage.
-            contact: The policy by which clients choose a node: pinned, roaming, or the leader.
+            routing: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
@@ -96,8 +96,8 @@ class LiveSystem:
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
-        self._contact = Contact.PINNED if system.clients.smart else contact
-        if self._contact is Contact.LEADER and not knows_leader(system):
+        self._routing = Contact.PINNED if system.clients.smart else routing
+        if self._routing is Contact.LEADER and not knows_leader(system):
             raise BadInput(
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
@@ -107,38 +107,42 @@ class LiveSystem:
         self._clock = clock = clock or RunClock()
         network: Network
         if isinstance(routed := system.messages, MaelstromNetwork):
-            network = Stations(routed, self.names, workload, rng, clock=clock, record=messages)
+            network = StdioNetwork(
+                routed, self.names, workload, rng, clock=clock, messages_path=messages
+            )
         elif system.network == "hosts":
-            network = Hosts(self.names, system.ports, rng)
+            network = HostNetwork(self.names, system.ports, rng)
         else:
-            network = Proxies(system, self.names, rng, self._processes)
+            network = ProxyNetwork(system, self.names, rng, self._processes)
         self._network = network
         self._views = NodeViews(network, system, self.names, directory, workload)
-        self.harness: Final = network.host(HARNESS)
-        self.guarded: Final = GuardedSystem(system, self.harness, network.host(CLIENTS))
-        self.polling: Final = Polling(self.guarded, clock.now)
+        self.harness_host: Final = network.host(HARNESS)
+        self.guarded: Final = GuardedSystem(system, self.harness_host, network.host(CLIENTS))
+        self.polling: Final = Poller(self.guarded, clock.now)
         self.nodes: Final = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
-        self.logs: Final = LogFollower({name: directory / name / OUTPUT for name in self.names})
-        self.events: Final = EventWatch(directory, self.logs, self.nodes.leader, self.nodes.runs)
-        self.nodes.on_start = self.events.started
-        self._alarms = LogWatch(self.logs, system.logs.alarms)
-        self._attach(faults, rng)
-        self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
+        self.logs: Final = LogFollower({name: directory / name / LOG_FILE for name in self.names})
+        self.events: Final = TriggerEventWatcher(
+            directory, self.logs, self.nodes.leader, self.nodes.is_running
+        )
+        self.nodes.on_start = self.events.on_node_start
+        self._alarms = AlarmScanner(self.logs, system.logs.alarms)
+        self._attach_injectors(faults, rng)
+        self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._leader: str | None = None
-        self._is_stranded: Callable[[], bool] | None = None
-        self._was_rescued = False
-        self._watching: list[asyncio.Task[None]] = []
+        self._is_rebootstrap_due: Callable[[], bool] | None = None
+        self._was_rebootstrapped = False
+        self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
 
     def _processes(self) -> dict[str, int]:
-        return self.nodes.processes()  # The proxies are made before the nodes.
+        return self.nodes.root_pids()  # The proxies are made before the nodes.
 
     def proxy_ports(self) -> dict[int, str]:
         """Return the node to which each port of a proxy leads."""
-        return self._network.links.targets() if isinstance(self._network, Proxies) else {}
+        return self._network.links.targets() if isinstance(self._network, ProxyNetwork) else {}
 
-    def _attach(self, faults: Collection[Fault], rng: random.Random) -> None:
+    def _attach_injectors(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)
         self._operator = operator = Operator(nodes)
@@ -147,20 +151,20 @@ class LiveSystem:
         )
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
-        stations = [self._network] if isinstance(self._network, Stations) else []
-        nodes.attachments = (operator, self.disks, self._supervisors, *stations)
+        stations = [self._network] if isinstance(self._network, StdioNetwork) else []
+        nodes.hooks = (operator, self.disks, self._supervisors, *stations)
         roles = nodes_by_role(system)
-        self._contacts = [node for role in system.clients.roles for node in roles[role]]
-        self.parts = Parts(
+        self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
+        self.parts = Controls(
             names=self.names,
             nodes=nodes,
             links=self._links,
             disks=self.disks,
             clocks=clocks,
             members=operator,
-            own=operator,
+            custom=operator,
             roles=roles,
-            names_leaders=knows_leader(system),
+            reports_leader=knows_leader(system),
         )
 
     # --- beginning and end -----------------------------------------------------
@@ -169,45 +173,51 @@ class LiveSystem:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
             self.guarded.open()
-            await self._start_first()
+            await self._start_cluster()
             await self.guarded.setup(self.nodes.all)
-            await self.disks.begin()
-            for look in (self._report_alarms, self._links.look, self.disks.catch_up):
-                self._watch(look)
-            if self._contact is Contact.LEADER:
-                self._watch(self.follow_leader)
+            await self.disks.record_baseline()
+            for poll in (self._report_alarms, self._links.detect_bypasses, self.disks.catch_up):
+                self._poll_periodically(poll)
+            if self._routing is Contact.LEADER:
+                self._poll_periodically(self.follow_leader)
         except BaseException as error:  # Even if cancelled: no process may outlive a failed start.
-            excuse = self.excuse(*self.names) if isinstance(error, ProcessFailed) else ""
+            excuse = (
+                self.harness_interference(*self.names) if isinstance(error, ProcessFailed) else ""
+            )
             await self.__aexit__()
             if excuse:
-                raise SideEffect(f"{error}\n{excuse}") from error
+                raise HarnessInterference(f"{error}\n{excuse}") from error
             raise
         return self
 
-    async def _start_first(self) -> None:
+    async def _start_cluster(self) -> None:
         """Start all nodes, wait until they are ready, and learn how long that takes here."""
         nodes = self.nodes
         began = self._clock.now()
-        await nodes.add([self._views.planned(name) for name in self.names])
+        await nodes.add([self._views.own_view(name) for name in self.names])
         # The proxies lead to these ports even while a node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
         for node in nodes.all:
-            self._network.plug_in(node)
+            self._network.attach(node)
         await nodes.start(*self.names)
         ready_max_s = 2 * self.guarded.system.start_timeout_s
-        await all_of(nodes.wait_for(name, nodes.unready, ready_max_s) for name in self.names)
-        nodes.patience_s = PATIENCE_FACTOR * round((self._clock.now() - began) / 1e9)
+        await wait_all(
+            nodes.wait_for(name, nodes.not_ready_reason, ready_max_s) for name in self.names
+        )
+        nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
+            (self._clock.now() - began) / 1e9
+        )
         nodes.is_set_up = True
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
-        for task in self._watching:
+        for task in self._watch_tasks:
             task.cancel()
         await self.polling.close()
         await self.disks.disarm()
-        await self.nodes.stop_starting()
-        left = itertools.chain.from_iterable(self._unfinished.values())
-        await all_of(client.close() for connections in left for client in connections.values())
+        await self.nodes.cancel_starts()
+        pending = itertools.chain.from_iterable(self._pending_connects.values())
+        await wait_all(client.close() for connections in pending for client in connections.values())
         if self.nodes.is_set_up:
             await self._links.heal()
             await self._operator.close()
@@ -227,104 +237,111 @@ class LiveSystem:
 
     # --- clients ---------------------------------------------------------------
 
-    def client(self, process: ProcessId, contact: int) -> OperationClient:
+    def client(self, process: ProcessId, node_index: int) -> OperationClient:
         """Return a client that reaches the nodes through the network.
 
-        By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
+        By default it sends all calls to node number ``node_index``. With ``clients=roaming`` it asks
         all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
         nodes = self._views.of_client(process, self.nodes.all)
-        serves = nodes.__contains__ if self.guarded.system.clients.smart else self.nodes.serves
-        choose = self._chooser(self._contacts or self.names, contact)
-        return RoutedClient(self.guarded, nodes, serves, choose, self._unfinished[contact])
+        serves = nodes.__contains__ if self.guarded.system.clients.smart else self.nodes.is_serving
+        choose = self._node_selector(self._client_nodes or self.names, node_index)
+        return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
 
-    def _chooser(self, nodes: Sequence[str], contact: int) -> Callable[[], str]:
+    def _node_selector(self, nodes: Sequence[str], node_index: int) -> Callable[[], str]:
         """Return a function that names one of ``nodes`` for each call of a client."""
 
-        def present(node: str) -> str:
-            if node not in (absent := self._absent()):
+        def or_fallback(node: str) -> str:
+            if node not in (absent := self._permanently_down()):
                 return node
             return next((other for other in nodes if other not in absent), node)
 
-        first = contact % len(nodes)
-        match self._contact:
+        first = node_index % len(nodes)
+        match self._routing:
             case Contact.PINNED if self.guarded.system.clients.smart:
                 # It stays if its node is lost: a second client would start its session over.
-                only = present(nodes[first])
-                return lambda: only
+                pinned = or_fallback(nodes[first])
+                return lambda: pinned
             case Contact.PINNED:
-                return lambda: present(nodes[first])
+                return lambda: or_fallback(nodes[first])
             case Contact.ROAMING:
-                turns = itertools.cycle((*nodes[first:], *nodes[:first]))
-                return lambda: present(next(turns))
+                round_robin = itertools.cycle((*nodes[first:], *nodes[:first]))
+                return lambda: or_fallback(next(round_robin))
             case Contact.LEADER:
-                return lambda: present(self._leader or nodes[first])
+                return lambda: or_fallback(self._leader or nodes[first])
             case _:
-                assert_never(self._contact)
+                assert_never(self._routing)
 
     async def follow_leader(self) -> None:
         """Send clients to the leader from now on, if it is known and serves clients."""
-        if (leader := await self.nodes.leader()) in (self._contacts or self.names):
+        if (leader := await self.nodes.leader()) in (self._client_nodes or self.names):
             self._leader = leader
 
     # --- being ready -----------------------------------------------------------
 
-    def excuse(self, *nodes: NodeId) -> str:
+    def harness_interference(self, *nodes: NodeId) -> str:
         """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
-        excuses = (self._supervisors.excuse(node) or self.disks.excuse(node) for node in nodes)
+        excuses = (
+            self._supervisors.possible_cause(node) or self.disks.possible_cause(node)
+            for node in nodes
+        )
         return next(filter(None, excuses), "")
 
-    def overload(self) -> str:
+    def overload_reason(self) -> str:
         """Say how Hearsay itself slows the nodes down, which excuses delay but no death; or ""."""
-        return self._supervisors.overload()
+        return self._supervisors.describe_overload()
 
-    def _absent(self) -> Collection[str]:
+    def _permanently_down(self) -> Collection[str]:
         """Return the nodes that are down for good."""
-        dead = self.nodes.dead_for_good()
+        dead = self.nodes.crashed()
         return {*self.disks.absent, *dead} if dead else self.disks.absent
 
-    def is_lost(self) -> bool:
+    def lacks_quorum(self) -> bool:
         """Return whether the nodes that are down for good leave no majority, or none to ask."""
-        rest = set(self.names).difference(self._absent())
-        return 2 * len(rest) <= len(self.names) or rest.isdisjoint(self._contacts or self.names)
+        survivors = set(self.names).difference(self._permanently_down())
+        return 2 * len(survivors) <= len(self.names) or survivors.isdisjoint(
+            self._client_nodes or self.names
+        )
 
-    def is_asleep(self) -> bool:
+    def is_down_or_paused(self) -> bool:
         """Return whether all nodes that clients may ask are down or paused."""
-        return not any(map(self.nodes.is_awake, self._contacts or self.names))
+        return not any(map(self.nodes.is_active, self._client_nodes or self.names))
 
-    async def unreachable(self) -> str | None:
+    async def probe_connectivity(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
         try:
-            if overrides(self.guarded.system, "bootstrap") and not self._was_rescued:
-                await self._rescue()
-            return (await self._settling()).disconnected
+            if overrides(self.guarded.system, "bootstrap") and not self._was_rebootstrapped:
+                await self._maybe_rebootstrap()
+            return (await self._check_settled()).disconnected
         except UserCodeFailed as error:
             return str(error)
 
-    async def _rescue(self) -> None:
+    async def _maybe_rebootstrap(self) -> None:
         """Restart a healed cluster in which no node gets ready, so that it is bootstrapped.
 
         It may need that although some node ran all the time: one that was only waiting to join.
         """
-        if None in await asyncio.gather(*map(self.nodes.unready, self.names)):
-            self._is_stranded = None
-        elif self._is_stranded is None:
-            self._is_stranded = loop_deadline(max(STRANDED_MAX_S, self.nodes.patience_s / 4))
-        elif self._is_stranded():
-            self._was_rescued = True
+        if None in await asyncio.gather(*map(self.nodes.not_ready_reason, self.names)):
+            self._is_rebootstrap_due = None
+        elif self._is_rebootstrap_due is None:
+            self._is_rebootstrap_due = loop_deadline(
+                max(REBOOTSTRAP_AFTER_S, self.nodes.restart_timeout_min_s / 4)
+            )
+        elif self._is_rebootstrap_due():
+            self._was_rebootstrapped = True
             await self.nodes.kill(*self.names)
             await self.nodes.start(*self.names)
 
-    async def _settling(self) -> Settling:
+    async def _check_settled(self) -> Settling:
         """Say which node is not ready, or else return the answer of ``System.unsettled``.
 
         Raises:
             UserCodeFailed: The method timed out or has a bug.
         """
-        present = [name for name in self.names if name not in self._absent()]
+        present = [name for name in self.names if name not in self._permanently_down()]
         for name in present:
-            problem = await self.nodes.unready(name)
-            if problem is None and self.disks.is_on_trial(name):
+            problem = await self.nodes.not_ready_reason(name)
+            if problem is None and self.disks.is_down_with_damage(name):
                 problem = "it is starting with damaged files"
             if problem is not None:
                 return Settling(reason=f"{name}: {problem}", disconnected=f"{name}: {problem}")
@@ -334,58 +351,65 @@ class LiveSystem:
 
     async def settle(self, seconds: float) -> Settling:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
-        over, is_late_for_survivors = loop_deadline(seconds), loop_deadline(SURVIVORS_MAX_S)
+        is_expired, is_degraded_expired = (
+            loop_deadline(seconds),
+            loop_deadline(DEGRADED_RECOVERY_TIMEOUT_S),
+        )
         while True:
-            is_untold = is_over = False
+            user_code_failed = gives_up = False
             try:
-                state = await self._settling()
+                state = await self._check_settled()
             except UserCodeFailed as error:
                 state = Settling(reason=str(error))
-                is_untold = True
+                user_code_failed = True
             self.nodes.require_no_early_death()
             await self._report_alarms()
-            dead = self.nodes.dead_for_good()
+            dead = self.nodes.crashed()
             if lagging := self._lagging():
                 reasons = (state.reason, *(f"{it.node} {it.reason}" for it in lagging))
                 state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
             elif dead:
-                is_over = state.reason is None or self.is_lost() or is_late_for_survivors()
+                gives_up = state.reason is None or self.lacks_quorum() or is_degraded_expired()
                 state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
-                is_untold = False
+                user_code_failed = False
             if state.reason is None:
                 if down := ", ".join(sorted(self.disks.absent)):
                     return Settling(summary=f"left down with damaged files: {down}")
-                how = ", after a restart of all nodes and a bootstrap" if self._was_rescued else ""
-                return replace(state, summary=state.summary + how, waits=())
-            if is_over or over() or self.guarded.wrong is not None:
-                if is_untold:  # The user's code failed, so the system is not to blame.
-                    self.guarded.blame(state.reason)
+                suffix = (
+                    ", after a restart of all nodes and a bootstrap"
+                    if self._was_rebootstrapped
+                    else ""
+                )
+                return replace(state, summary=state.summary + suffix, waits=())
+            if gives_up or is_expired() or self.guarded.user_error is not None:
+                if user_code_failed:  # The user's code failed, so the system is not to blame.
+                    self.guarded.report_user_error(state.reason)
                 return state
             await pause(POLL_INTERVAL_S)
 
     def _lagging(self) -> list[Wait]:
         """Return the members that are behind, unless a death has left them without a leader."""
         leader = self.polling.leader()
-        if self.nodes.dead_for_good() and (leader is None or self.is_lost()):
+        if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
             return []
-        members = set(self.names).difference(self._absent(), self._operator.removed)
+        members = set(self.names).difference(self._permanently_down(), self._operator.removed)
         return self.polling.lag.lagging(members, leader)
 
     # --- watching --------------------------------------------------------------
 
-    def _watch(self, look: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Call ``look`` again and again, as long as the nodes run."""
+    def _poll_periodically(self, poll: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Call ``poll`` again and again, as long as the nodes run."""
 
         async def watch() -> None:
             while True:
-                await look()
-                await pause(LOOK_INTERVAL_S)
+                await poll()
+                await pause(WATCH_INTERVAL_S)
 
-        self._watching.append(in_background(watch()))
+        self._watch_tasks.append(spawn(watch()))
 
     async def _report_alarms(self) -> None:
         for node in self.names:
             self.disks.skip_explained_alarms(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
-            for alarm in self._alarms.look():
+            for alarm in self._alarms.new_alarms():
                 self.on_alarm(alarm.node, alarm.line, alarm.pattern)

@@ -21,42 +21,42 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final, NoReturn
 
-DOOR: Final = Path("/run/door")
+SHARED_DIR: Final = Path("/run/door")
 """The one folder of the host that can be written.  It has the next three files."""
-JOB, NEWS, INTERRUPT = ".job", ".news", ".interrupt"
-OUTPUT: Final = "output.log"
-INSIDE: Final = Path("/run/hearsay")
+JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".news", ".interrupt"
+OUTPUT_FILE: Final = "output.log"
+GUEST_DIR: Final = Path("/run/hearsay")
 """The worker's folder, in memory.  It is copied to the door at the end."""
 
 START_NS: Final = 60 * 10**9
 """The work begins at this reading of the monotonic clock, however long its imports took."""
-LENGTH: Final = struct.Struct("=I")
+LENGTH_PREFIX: Final = struct.Struct("=I")
 
 _TICK_NS: Final = 100_000_000
-_KNOBS: Final = Path("/sys/module/seeded/parameters")
-_WAKERS: Final = (signal.SIGCHLD, signal.SIGUSR1)
-_SET_FLAGS, _UP, _POWER_OFF = 0x8914, 1, 0x4321FEDC
-_CHUNK: Final = 1 << 22
+_MODULE_PARAMS: Final = Path("/sys/module/seeded/parameters")
+_WAKE_SIGNALS: Final = (signal.SIGCHLD, signal.SIGUSR1)
+_SIOCSIFFLAGS, _IFF_UP, _RB_POWER_OFF = 0x8914, 1, 0x4321FEDC
+_CHUNK_BYTES: Final = 1 << 22
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 
 
-def tell(kind: str, content: object = None) -> None:
+def send_to_host(kind: str, content: object = None) -> None:
     """Send a message to ``machine.py``, from any process of the machine."""
     message = pickle.dumps((kind, content))
-    news = os.open(DOOR / NEWS, os.O_WRONLY | os.O_APPEND)
-    os.write(news, LENGTH.pack(len(message)) + message)
-    os.close(news)
+    fd = os.open(SHARED_DIR / EVENTS_FILE, os.O_WRONLY | os.O_APPEND)
+    os.write(fd, LENGTH_PREFIX.pack(len(message)) + message)
+    os.close(fd)
 
 
-def _mount(kind: str, place: Path | str, options: str = "") -> None:
-    Path(place).mkdir(exist_ok=True)
-    if _LIBC.mount(b"none", os.fsencode(place), kind.encode(), 0, options.encode()):
-        raise OSError(ctypes.get_errno(), f"cannot mount {place}")
+def _mount(fstype: str, target: Path | str, options: str = "") -> None:
+    Path(target).mkdir(exist_ok=True)
+    if _LIBC.mount(b"none", os.fsencode(target), fstype.encode(), 0, options.encode()):
+        raise OSError(ctypes.get_errno(), f"cannot mount {target}")
 
 
 def _set_up() -> None:
-    for kind, place in (("proc", "/proc"), ("sysfs", "/sys"), ("devtmpfs", "/dev")):
-        _mount(kind, place)
+    for fstype, target in (("proc", "/proc"), ("sysfs", "/sys"), ("devtmpfs", "/dev")):
+        _mount(fstype, target)
     _mount("devpts", "/dev/pts")
     Path("/dev/fd").symlink_to("/proc/self/fd")
     for number, name in enumerate(("stdin", "stdout", "stderr")):
@@ -65,35 +65,37 @@ def _set_up() -> None:
     # be blamed.
     Path("/proc/sys/vm/panic_on_oom").write_text("2")
     Path("/proc/sys/vm/overcommit_memory").write_text("1")
-    for place in ("/run", "/dev/shm"):  # noqa: S108  The machine's own.
-        _mount("tmpfs", place, "size=1T")
-    for place in filter(os.path.isdir, ("/tmp", "/var/tmp")):  # noqa: S108  The user's code may be there.
-        upper, work = (Path(f"/run/{part}{place}") for part in ("upper", "work"))
+    for target in ("/run", "/dev/shm"):  # noqa: S108  The machine's own.
+        _mount("tmpfs", target, "size=1T")
+    for target in filter(os.path.isdir, ("/tmp", "/var/tmp")):  # noqa: S108  The user's code may be there.
+        upper, work = (Path(f"/run/{part}{target}") for part in ("upper", "work"))
         for folder in (upper, work):
             folder.mkdir(parents=True)
         upper.chmod(0o1777)
-        _mount("overlay", place, f"lowerdir={place},upperdir={upper},workdir={work}")
-    _mount("hostfs", DOOR, "/proc/self/cwd/.")  # The name of the host's folder must not get in.
+        _mount("overlay", target, f"lowerdir={target},upperdir={upper},workdir={work}")
+    _mount(
+        "hostfs", SHARED_DIR, "/proc/self/cwd/."
+    )  # The name of the host's folder must not get in.
     socket.sethostname("localhost")
-    with socket.socket() as any_socket:
-        fcntl.ioctl(any_socket, _SET_FLAGS, struct.pack("16sH22x", b"lo", _UP))
+    with socket.socket() as sock:
+        fcntl.ioctl(sock, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
 
 
 def _start_worker(job: dict[str, Any]) -> int:
     """Start the job's command as the user who runs Hearsay."""
     user, group = job["user"], job["group"]
-    INSIDE.mkdir()
-    os.chown(INSIDE, user, group)
+    GUEST_DIR.mkdir()
+    os.chown(GUEST_DIR, user, group)
     with suppress(KeyError):  # Java would look through the files of the host's own JVMs.
         _mount("tmpfs", f"/tmp/hsperfdata_{pwd.getpwuid(user).pw_name}", f"mode=755,uid={user}")  # noqa: S108
-    return os.fork() or _become_worker(job)
+    return os.fork() or _exec_worker(job)
 
 
-def _become_worker(job: dict[str, Any]) -> NoReturn:
+def _exec_worker(job: dict[str, Any]) -> NoReturn:
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    os.dup2(os.open(DOOR / OUTPUT, os.O_WRONLY | os.O_APPEND), 1)
+    os.dup2(os.open(SHARED_DIR / OUTPUT_FILE, os.O_WRONLY | os.O_APPEND), 1)
     os.dup2(1, 2)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _WAKERS)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _WAKE_SIGNALS)
     os.umask(0o022)
     os.setgroups(job["groups"])
     os.setgid(job["group"])
@@ -105,19 +107,19 @@ def _become_worker(job: dict[str, Any]) -> NoReturn:
 def _wait(worker: int, until_ns: int) -> bool:
     """Wait for that time, and bury orphans.  Return false if the worker ends or a program spins."""
     while (left_ns := until_ns - time.monotonic_ns()) > 0:  # noqa: TID251  Virtual time.
-        woken = signal.sigtimedwait(_WAKERS, left_ns / 1e9)
-        if woken and woken.si_signo == signal.SIGUSR1:
-            process = Path("/proc", (_KNOBS / "spinner").read_text().strip())
+        siginfo = signal.sigtimedwait(_WAKE_SIGNALS, left_ns / 1e9)
+        if siginfo and siginfo.si_signo == signal.SIGUSR1:
+            process = Path("/proc", (_MODULE_PARAMS / "spinner").read_text().strip())
             command = (process / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
-            tell("spinning", (command, (process / "cwd").readlink()))
+            send_to_host("spinning", (command, (process / "cwd").readlink()))
             return False
-        while woken and (ended := os.waitpid(-1, os.WNOHANG)[0]):
-            if ended == worker:
+        while siginfo and (pid := os.waitpid(-1, os.WNOHANG)[0]):
+            if pid == worker:
                 return False
     return True
 
 
-def _watch(worker: int, job: dict[str, Any]) -> bool:
+def _supervise(worker: int, job: dict[str, Any]) -> bool:
     """Watch the worker until it ends, or until the job's time to stop; return true if the latter.
 
     An interruption comes at any time, but takes effect at a tick, so that a replay can repeat it.
@@ -125,38 +127,40 @@ def _watch(worker: int, job: dict[str, Any]) -> bool:
     if not _wait(worker, START_NS):
         return False
     for name, value in job["knobs"].items():
-        (_KNOBS / name).write_text(str(value))
-    now, is_interrupted = 0, False
-    while _wait(worker, START_NS + min(now := now + _TICK_NS, job["until_ns"])):
-        if now >= job["until_ns"]:
+        (_MODULE_PARAMS / name).write_text(str(value))
+    now_ns, is_interrupted = 0, False
+    while _wait(worker, START_NS + min(now_ns := now_ns + _TICK_NS, job["until_ns"])):
+        if now_ns >= job["until_ns"]:
             return True
-        tell("time", now)
-        if not is_interrupted and ((DOOR / INTERRUPT).exists() or now >= job["interrupt_ns"]):
+        send_to_host("time", now_ns)
+        if not is_interrupted and (
+            (SHARED_DIR / INTERRUPT_FILE).exists() or now_ns >= job["interrupt_ns"]
+        ):
             is_interrupted = True
-            tell("interrupted", now)
+            send_to_host("interrupted", now_ns)
             os.kill(worker, signal.SIGINT)
     return False
 
 
 def _copy_out() -> None:
-    for parent, folders, names in os.walk(INSIDE):
-        there = DOOR / Path(parent).relative_to(INSIDE)
-        there.mkdir(exist_ok=True)
+    for parent, folders, names in os.walk(GUEST_DIR):
+        target = SHARED_DIR / Path(parent).relative_to(GUEST_DIR)
+        target.mkdir(exist_ok=True)
         for path in (Path(parent, name) for name in (*folders, *names)):
             if path.is_symlink():
-                (there / path.name).symlink_to(path.readlink())
+                (target / path.name).symlink_to(path.readlink())
             elif path.is_file():
-                _copy_sparsely(path, there / path.name)
+                _copy_sparsely(path, target / path.name)
 
 
 def _copy_sparsely(source: Path, target: Path) -> None:
     """Copy a file without its holes: databases reserve hundreds of megabytes for their logs."""
-    with source.open("rb", buffering=0) as reading, target.open("wb", buffering=0) as writing:
-        writing.truncate(reading.seek(0, os.SEEK_END))
+    with source.open("rb", buffering=0) as src, target.open("wb", buffering=0) as dst:
+        dst.truncate(src.seek(0, os.SEEK_END))
         end = 0
-        while (start := _next_data(reading, end)) is not None:
-            end = min(reading.seek(start, os.SEEK_HOLE), start + _CHUNK)
-            os.pwrite(writing.fileno(), os.pread(reading.fileno(), end - start, start), start)
+        while (start := _next_data(src, end)) is not None:
+            end = min(src.seek(start, os.SEEK_HOLE), start + _CHUNK_BYTES)
+            os.pwrite(dst.fileno(), os.pread(src.fileno(), end - start, start), start)
 
 
 def _next_data(file: IO[bytes], offset: int) -> int | None:
@@ -168,20 +172,20 @@ def _next_data(file: IO[bytes], offset: int) -> int | None:
 
 def main() -> None:
     _set_up()
-    job = json.loads((DOOR / JOB).read_bytes())
-    signal.pthread_sigmask(signal.SIG_BLOCK, _WAKERS)
+    job = json.loads((SHARED_DIR / JOB_FILE).read_bytes())
+    signal.pthread_sigmask(signal.SIG_BLOCK, _WAKE_SIGNALS)
     # With this priority nothing else runs while we do, so the files are those of one instant.
     os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(99))
-    is_stopped = _watch(worker := _start_worker(job), job)
+    is_stopped = _supervise(worker := _start_worker(job), job)
     try:
         _copy_out()
     except OSError as error:
-        tell("lost", str(error))
+        send_to_host("lost", str(error))
     else:
-        tell("copied")
+        send_to_host("copied")
         if is_stopped and job["lingers"]:
             _wait(worker, START_NS + job["until_ns"] + 3600 * 10**9)
-    _LIBC.reboot(_POWER_OFF)
+    _LIBC.reboot(_RB_POWER_OFF)
 
 
 if __name__ == "__main__":

@@ -22,11 +22,11 @@ import msgspec
 
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption, EnvironmentFailure
-from hearsay.base.operating_system import cores, user_cache
+from hearsay.base.operating_system import cpu_count, user_cache_dir
 from hearsay.histories.quantities import join_names
 from hearsay.system_under_test.processes.own import die_with_parent
 
-ADDITIONS: Final = Path(__file__).with_name("linux")
+PATCH_DIR: Final = Path(__file__).with_name("linux")
 
 Progress: TypeAlias = Callable[[str, float | None], None]
 """Gets what is being done, and the share of it that is done if that is known."""
@@ -36,13 +36,13 @@ TOOLS: Final = {name: name for name in ("gcc", "make", "flex", "bison", "bc", "t
     "strip": "binutils",
 }
 """The programs that the build needs, with their Debian packages."""
-_NEEDLESS: Final = ("drivers/gpu/drm/amd/include", "tools/testing", "arch/*/boot/dts", "*.rst")
+_TAR_EXCLUDES: Final = ("drivers/gpu/drm/amd/include", "tools/testing", "arch/*/boot/dts", "*.rst")
 """These hold half of the archive's bytes, and nothing that this build reads."""
-_STEPS: Final = 1_150
+_MAKE_OUTPUT_LINES: Final = 1_150
 """About so many lines come from ``make``."""
 _SUITE: Final = "trixie-backports"
 _KEYRING: Final = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
-_OWN_SOURCE: Final = "download a release from kernel.org, and give it as --source ARCHIVE"
+_SOURCE_HINT: Final = "download a release from kernel.org, and give it as --source ARCHIVE"
 
 
 class NoSource(EnvironmentFailure):
@@ -62,8 +62,8 @@ class _Recipe(msgspec.Struct, frozen=True):
     hooks: tuple[_Hook, ...]
 
 
-def _recipe() -> _Recipe:
-    return msgspec.toml.decode((ADDITIONS / "hooks.toml").read_bytes(), type=_Recipe)
+def _load_recipe() -> _Recipe:
+    return msgspec.toml.decode((PATCH_DIR / "hooks.toml").read_bytes(), type=_Recipe)
 
 
 def kernel_path() -> Path:
@@ -77,9 +77,9 @@ def kernel_path() -> Path:
             f"deterministic runs need Linux on x86-64, and this is {platform.system()} on"
             f" {platform.machine()}; make live runs here"
         )
-    additions = b"".join(path.read_bytes() for path in sorted(ADDITIONS.glob("*.*")))
+    additions = b"".join(path.read_bytes() for path in sorted(PATCH_DIR.glob("*.*")))
     name = f"linux-{hashlib.sha256(additions).hexdigest()[:12]}"
-    return user_cache() / name / "linux"
+    return user_cache_dir() / name / "linux"
 
 
 def find_kernel() -> Path:
@@ -94,7 +94,7 @@ def find_kernel() -> Path:
 
 def version_of(kernel: Path) -> str:
     """Return the version of Linux from which ``kernel`` was built."""
-    return "".join(_lines(kernel, "--version")).strip()
+    return "".join(_stream_output(kernel, "--version")).strip()
 
 
 def build_kernel(source: Path | None, progress: Progress) -> Path:
@@ -116,12 +116,12 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
             f"building the kernel needs {join_names(missing)}; try: apt install"
             f" {' '.join(missing)} libc6-dev"
         )
-    with files.writing(kernel.parent), _workshop(kernel.parent, progress) as folder:
+    with files.wrap_os_errors(kernel.parent), _locked_build_dir(kernel.parent, progress) as folder:
         if source is None and kernel.is_file():  # Another process has just built it.
             return kernel
-        archive = source or _debians_source(folder, progress)
+        archive = source or _fetch_debian_source(folder, progress)
         progress("unpacking Linux", None)
-        tree = _unpacked(archive, folder / "tree")
+        tree = _unpack(archive, folder / "tree")
         add_hooks(tree)
         _compile(tree, progress)
         _run("strip", "-o", folder / "linux", tree / "linux")
@@ -130,25 +130,25 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
 
 
 @contextmanager
-def _workshop(home: Path, progress: Progress) -> Iterator[Path]:
-    """Lend an empty folder in ``home`` to one build at a time."""
-    home.mkdir(parents=True, exist_ok=True)
-    with (home / "lock").open("w") as lock:
+def _locked_build_dir(parent: Path, progress: Progress) -> Iterator[Path]:
+    """Lend an empty folder in ``parent`` to one build at a time."""
+    parent.mkdir(parents=True, exist_ok=True)
+    with (parent / "lock").open("w") as lock:
         progress("waiting for other builds", None)
         fcntl.flock(lock, fcntl.LOCK_EX)
-        mounts.remove(folder := home / "build")  # A build that was killed leaves it behind.
+        mounts.remove_tree(folder := parent / "build")  # A build that was killed leaves it behind.
         folder.mkdir()
         try:
             yield folder
         finally:
-            mounts.remove(folder)
+            mounts.remove_tree(folder)
 
 
-def _unpacked(archive: Path, tree: Path) -> Path:
+def _unpack(archive: Path, tree: Path) -> Path:
     tree.mkdir()
-    needless = (f"--exclude={pattern}" for pattern in _NEEDLESS)
+    excludes = (f"--exclude={pattern}" for pattern in _TAR_EXCLUDES)
     try:
-        _run("tar", "-xf", archive, "-C", tree, "--strip-components=1", *needless)
+        _run("tar", "-xf", archive, "-C", tree, "--strip-components=1", *excludes)
     except EnvironmentFailure as error:
         raise BadOption("--source", f"cannot unpack {archive}: {error}") from error
     return tree
@@ -156,7 +156,7 @@ def _unpacked(archive: Path, tree: Path) -> Path:
 
 def add_hooks(tree: Path) -> None:
     """Put our additions into the source of Linux; raise ``BadInput`` if one finds no place."""
-    recipe = _recipe()
+    recipe = _load_recipe()
     for hook in recipe.hooks:
         path = tree / hook.file
         before = path.read_text(encoding="utf-8") if path.is_file() else ""
@@ -170,32 +170,40 @@ def add_hooks(tree: Path) -> None:
         if "seeded_" in hook.put:
             text = text.replace("\n#include", "\n#include <seeded.h>\n#include", 1)
         path.write_text(text, encoding="utf-8")
-    for name, place in recipe.files.items():
-        shutil.copyfile(ADDITIONS / name, tree / place)
+    for name, target in recipe.files.items():
+        shutil.copyfile(PATCH_DIR / name, tree / target)
 
 
 def _compile(tree: Path, progress: Progress) -> None:
-    wanted = [f"CONFIG_{name}=y" for name in _recipe().options.split()]
+    wanted = [f"CONFIG_{name}=y" for name in _load_recipe().options.split()]
     (tree / "wanted.config").write_text("".join(f"{line}\n" for line in wanted))
     # With these, the same source and compiler give the same kernel.
-    signed = ("USER=hearsay", "HOST=hearsay", "VERSION=1", "TIMESTAMP=1970-01-01")
-    make = ("make", "-C", str(tree), "ARCH=um", *(f"KBUILD_BUILD_{word}" for word in signed))
+    build_info = ("USER=hearsay", "HOST=hearsay", "VERSION=1", "TIMESTAMP=1970-01-01")
+    make = (
+        "make",
+        "-C",
+        str(tree),
+        "ARCH=um",
+        *(f"KBUILD_BUILD_{variable}" for variable in build_info),
+    )
     progress("compiling Linux", 0.0)
     _run(*make, "KCONFIG_ALLCONFIG=wanted.config", "allnoconfig")
     if unset := sorted(set(wanted) - set((tree / ".config").read_text().splitlines())):
-        works = join_names(_recipe().versions)
-        raise BadOption("--source", f"this Linux refuses {unset[0]}; Hearsay works with {works}")
-    for step, _ in enumerate(_lines(*make, f"-j{cores()}", "linux")):
-        progress("compiling Linux", min(0.99, step / _STEPS))
+        supported = join_names(_load_recipe().versions)
+        raise BadOption(
+            "--source", f"this Linux refuses {unset[0]}; Hearsay works with {supported}"
+        )
+    for step, _ in enumerate(_stream_output(*make, f"-j{cpu_count()}", "linux")):
+        progress("compiling Linux", min(0.99, step / _MAKE_OUTPUT_LINES))
 
 
-def _debians_source(folder: Path, progress: Progress) -> Path:
+def _fetch_debian_source(folder: Path, progress: Progress) -> Path:
     """Fetch Debian's package of Linux's source, and return the archive in it.
 
     apt keeps its lists in ``folder``, so it needs no root; it checks the signatures as ever.
     """
     if not shutil.which("apt-get") or not _KEYRING.is_file():
-        raise NoSource(f"only Debian's apt can fetch the source of Linux; {_OWN_SOURCE}")
+        raise NoSource(f"only Debian's apt can fetch the source of Linux; {_SOURCE_HINT}")
     progress("fetching the source of Linux", None)
     (folder / "lists" / "partial").mkdir(parents=True)
     (folder / "apt.conf").write_text(
@@ -204,44 +212,46 @@ def _debians_source(folder: Path, progress: Progress) -> Path:
         # The machine's own hooks would tidy up the machine's own cache.
         "#clear APT::Update;\n"
     )
-    private = ("-c", folder / "apt.conf")
+    apt_config = ("-c", folder / "apt.conf")
     problem = "this machine's apt names no mirror of Debian"
     for mirror in _mirrors():
         (folder / "sources.list").write_text(f"deb [signed-by={_KEYRING}] {mirror} {_SUITE} main\n")
         try:
-            _run("apt-get", *private, "--error-on=any", "update")
-            names = "".join(_lines("apt-cache", *private, "pkgnames", "linux-source-")).split()
-            _run("apt-get", *private, "download", _best_of(names), cwd=folder)
+            _run("apt-get", *apt_config, "--error-on=any", "update")
+            names = "".join(
+                _stream_output("apt-cache", *apt_config, "pkgnames", "linux-source-")
+            ).split()
+            _run("apt-get", *apt_config, "download", _choose_package(names), cwd=folder)
         except EnvironmentFailure as error:
             problem = str(error)
             continue
         _run("dpkg-deb", "-x", next(folder.glob("*.deb")), folder)
         return next(folder.glob("usr/src/linux-source-*.tar.*"))
-    raise NoSource(f"cannot fetch the source of Linux from {_SUITE}: {problem}; {_OWN_SOURCE}")
+    raise NoSource(f"cannot fetch the source of Linux from {_SUITE}: {problem}; {_SOURCE_HINT}")
 
 
 def _mirrors() -> list[str]:
     """Return the addresses from which the machine's apt gets its release of Debian."""
     release = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
-    asked = "".join(_lines("apt-get", "update", "--print-uris"))
+    uris = "".join(_stream_output("apt-get", "update", "--print-uris"))
     suites = "|".join((re.escape(release), _SUITE, "(?:old)*stable", "testing", "unstable", "sid"))
-    return list(dict.fromkeys(re.findall(rf"'(\S+)/dists/(?:{suites})/InRelease'", asked)))
+    return list(dict.fromkeys(re.findall(rf"'(\S+)/dists/(?:{suites})/InRelease'", uris)))
 
 
-def _best_of(packages: Sequence[str]) -> str:
+def _choose_package(packages: Sequence[str]) -> str:
     """Return the package of a version that is known to work, or else of the newest."""
-    known = (f"linux-source-{version}" for version in _recipe().versions)
+    known = (f"linux-source-{version}" for version in _load_recipe().versions)
     newest = max(packages, key=lambda name: [*map(int, re.findall(r"\d+", name))], default="")
     return next((name for name in known if name in packages), newest or "linux-source")
 
 
 def _run(*command: str | Path, cwd: Path | None = None) -> None:
-    deque(_lines(*command, cwd=cwd), maxlen=0)
+    deque(_stream_output(*command, cwd=cwd), maxlen=0)
 
 
-def _lines(*command: str | Path, cwd: Path | None = None) -> Iterator[str]:
+def _stream_output(*command: str | Path, cwd: Path | None = None) -> Iterator[str]:
     """Yield a program's output; raise ``EnvironmentFailure`` with its complaint if it fails."""
-    said: list[str] = []
+    output: list[str] = []
     with subprocess.Popen(  # noqa: S603  Fixed commands.
         command,
         cwd=cwd,
@@ -256,12 +266,12 @@ def _lines(*command: str | Path, cwd: Path | None = None) -> Iterator[str]:
     ) as program:
         try:
             for line in program.stdout or ():
-                said.append(line.strip())
+                output.append(line.strip())
                 yield line
         except BaseException:
             program.terminate()
             raise
     if program.returncode:
-        complaints = (line for line in said if re.search(r"^E: |error|cannot find", line))
-        why = next(complaints, said[-1] if said else f"exit code {program.returncode}")
-        raise EnvironmentFailure(f"{Path(command[0]).name} failed: {why}")
+        errors = (line for line in output if re.search(r"^E: |error|cannot find", line))
+        reason = next(errors, output[-1] if output else f"exit code {program.returncode}")
+        raise EnvironmentFailure(f"{Path(command[0]).name} failed: {reason}")

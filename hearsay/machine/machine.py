@@ -2,7 +2,7 @@
 
 The machine is an ordinary process without privileges.  It runs one thread at a time, computing
 takes no time in it, and its clock jumps ahead when all threads wait.  It sees the host's files
-read-only, and has only its own network.  What the function writes to ``INSIDE`` is copied out.
+read-only, and has only its own network.  What the function writes to ``GUEST_DIR`` is copied out.
 
 Nothing that varies may enter it: no date, no process ID, not even the name of the target folder.
 """
@@ -30,44 +30,48 @@ from msgspec import Struct, structs
 
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import digest_of, writing
-from hearsay.base.garbage_collection import collect_seldom
+from hearsay.base.files import digest_of, wrap_os_errors
+from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import FOREVER
 from hearsay.machine import first_process
 from hearsay.machine.first_process import (
-    DOOR,
-    INSIDE,
-    INTERRUPT,
-    JOB,
-    LENGTH,
-    NEWS,
-    OUTPUT,
+    EVENTS_FILE,
+    GUEST_DIR,
+    INTERRUPT_FILE,
+    JOB_FILE,
+    LENGTH_PREFIX,
+    OUTPUT_FILE,
+    SHARED_DIR,
     START_NS,
-    tell,
+    send_to_host,
 )
 from hearsay.machine.kernel import find_kernel
 from hearsay.machine.settings import MachineSettings
-from hearsay.system_under_test.hosts.isolation import flush_output, handling_signals, portable
+from hearsay.system_under_test.hosts.isolation import (
+    flush_output,
+    handling_signals,
+    picklable_error,
+)
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.own import die_with_parent
 
-PASSED: Final = ("PATH", "HOME", "LANG", "JAVA_HOME", "PYTHONPATH", "LD_LIBRARY_PATH")
+INHERITED_ENV: Final = ("PATH", "HOME", "LANG", "JAVA_HOME", "PYTHONPATH", "LD_LIBRARY_PATH")
 """Of the environment variables, only these get into the machine."""
-LOG: Final = "machine.log"
+LOG_FILE: Final = "machine.log"
 
-POKE_AFTER_S: Final = 5.0
+SPIN_CHECK_AFTER_S: Final = 5.0
 """A program spins if it uses this much processor time without a system call."""
 IDLE_MAX_S, BUSY_MAX_S = 30, 600
 """The machine hangs if its clock stands still for this long, while it is idle or at all."""
 
-_OPENED: Final = ".opened"
+_OPENED_FILES_LOG: Final = ".opened"
 _DATE_NS: Final = 1_800_000_000 * 10**9
-_LOOKS_A_SECOND: Final = 20
+_POLL_HZ: Final = 20
 _WORKER: Final = f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as it; it.work()"
 
 
-class Inheritance(Struct, frozen=True, kw_only=True):
+class HostContext(Struct, frozen=True, kw_only=True):
     """What a machine takes over from the process that starts it; ``modules`` is ``sys.path``."""
 
     folder: str
@@ -75,8 +79,8 @@ class Inheritance(Struct, frozen=True, kw_only=True):
     modules: tuple[str, ...]
 
     @classmethod
-    def here(cls) -> Self:
-        passed = {name: os.environ[name] for name in PASSED if name in os.environ}
+    def current(cls) -> Self:
+        passed = {name: os.environ[name] for name in INHERITED_ENV if name in os.environ}
         modules = tuple(str(Path(path).absolute()) for path in sys.path)
         return cls(folder=str(Path.cwd()), environment=passed, modules=modules)
 
@@ -85,7 +89,7 @@ class MachineJob(Struct, frozen=True, kw_only=True):
     """A call to make in a machine.  Times count from ``START_NS``.
 
     Attributes:
-        function: Its name, as "module:name".  It gets ``argument``, and may ``tell`` what happens.
+        function: Its name, as "module:name".  It gets ``argument``, and may ``send_to_host`` what happens.
         interrupt_ns: The function gets SIGINT then.
         until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
     """
@@ -93,43 +97,43 @@ class MachineJob(Struct, frozen=True, kw_only=True):
     function: str
     argument: str
     settings: MachineSettings
-    inheritance: Inheritance
+    inheritance: HostContext
     interrupt_ns: int = FOREVER
     until_ns: int = FOREVER
     lingers: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Done:
+class JobResult:
     """The end of a job.
 
     Attributes:
-        answer: What the function has returned; ``None`` if the machine stopped before.
+        value: What the function has returned; ``None`` if the machine stopped before.
         interrupt_ns: When it got SIGINT, by the job or because this process did.
-        files: The digest of each file of the host that was read, by its path.
+        digests: The digest of each file of the host that was read, by its path.
     """
 
-    answer: Any
+    value: Any
     interrupt_ns: int
-    files: dict[str, str]
+    digests: dict[str, str]
 
 
 def require_machine(settings: MachineSettings) -> None:
     """Raise ``EnvironmentFailure`` unless a machine can be started here."""
-    if (DOOR / JOB).exists():
+    if (SHARED_DIR / JOB_FILE).exists():
         raise BadInput(
             "the machine of a deterministic run imports this file, and it starts a run again; put"
             " that under: if __name__ == '__main__':"
         )
     find_kernel()
-    if (free_mb := _available_memory() >> 20) < settings.memory_mb:
+    if (free_mb := _available_memory_bytes() >> 20) < settings.memory_mb:
         raise EnvironmentFailure(
             f"a deterministic run may need {settings.memory_mb:,} MiB of memory, and {free_mb:,}"
             " are available; free some, or lower --machine memory-mb"
         )
 
 
-def _available_memory() -> int:
+def _available_memory_bytes() -> int:
     """Return the bytes that are available on the host, and within a container's limit."""
     rows = dict(line.split()[:2] for line in Path("/proc/meminfo").read_text().splitlines())
     available = int(rows["MemAvailable:"]) << 10
@@ -138,9 +142,9 @@ def _available_memory() -> int:
     return available
 
 
-def call_inside(
+def run_in_guest(
     job: MachineJob, directory: Path, listeners: Mapping[str, Callable[[Any], None]]
-) -> Done:
+) -> JobResult:
     """Do ``job``, and put its files into ``directory``.  SIGINT and SIGTERM are passed on to it.
 
     ``listeners`` get what is told in the machine, by its kind; "time" is the virtual time.
@@ -152,37 +156,37 @@ def call_inside(
     require_machine(job.settings)
     last: dict[str, Any] = {}
     with ExitStack() as stack:
-        stack.callback(_tidy_up, directory)
-        with writing(directory):
-            (directory / JOB).write_bytes(_encoded(job))
-            (directory / OUTPUT).touch()
-            news = stack.enter_context((directory / NEWS).open("w+b"))
-        stack.enter_context(handling_signals(lambda _: (directory / INTERRUPT).touch()))
-        kernel = stack.enter_context(_booted(job.settings, directory))
-        for kind, content in _messages(kernel, news):
+        stack.callback(_clean_up, directory)
+        with wrap_os_errors(directory):
+            (directory / JOB_FILE).write_bytes(_encode_job(job))
+            (directory / OUTPUT_FILE).touch()
+            events = stack.enter_context((directory / EVENTS_FILE).open("w+b"))
+        stack.enter_context(handling_signals(lambda _: (directory / INTERRUPT_FILE).touch()))
+        kernel = stack.enter_context(_boot(job.settings, directory))
+        for kind, content in _read_events(kernel, events):
             last[kind] = content
             if kind in listeners:
                 listeners[kind](content)
-        read = _digests(directory / _OPENED)
-    _require_good_end(last, job, directory)
-    return Done(
-        answer=last.get("answer"), interrupt_ns=last.get("interrupted", FOREVER), files=read
+        digests = _digests(directory / _OPENED_FILES_LOG)
+    _raise_if_failed(last, job, directory)
+    return JobResult(
+        value=last.get("answer"), interrupt_ns=last.get("interrupted", FOREVER), digests=digests
     )
 
 
-def _encoded(job: MachineJob) -> bytes:
+def _encode_job(job: MachineJob) -> bytes:
     """Return the job as the first process reads it."""
     settings = structs.asdict(job.settings)
-    around = job.inheritance
+    context = job.inheritance
     timing = settings.pop("seed") % 2**64
     del settings["memory_mb"]
     return msgspec.json.encode(
         structs.asdict(job)
         | {
             "knobs": {**settings, "timing": timing},
-            "command": [sys.executable, "-c", _WORKER, *around.modules],
-            "environment": around.environment | {"PYTHONDONTWRITEBYTECODE": "1"},
-            "folder": around.folder,
+            "command": [sys.executable, "-c", _WORKER, *context.modules],
+            "environment": context.environment | {"PYTHONDONTWRITEBYTECODE": "1"},
+            "folder": context.folder,
             "user": os.geteuid(),
             "group": os.getegid(),
             "groups": os.getgroups(),
@@ -191,7 +195,7 @@ def _encoded(job: MachineJob) -> bytes:
 
 
 @contextmanager
-def _booted(settings: MachineSettings, directory: Path) -> Iterator[subprocess.Popen[bytes]]:
+def _boot(settings: MachineSettings, directory: Path) -> Iterator[subprocess.Popen[bytes]]:
     command = [
         *(str(find_kernel()), f"seed={settings.seed % 2**64}", f"mem={settings.memory_mb}M"),
         *("time-travel=inf-cpu", f"time-travel-start={_DATE_NS}", "seccomp=on"),
@@ -202,20 +206,20 @@ def _booted(settings: MachineSettings, directory: Path) -> Iterator[subprocess.P
     ]
     parent = os.getpid()
     with ExitStack() as stack:
-        core = stack.enter_context(_own_core())
+        core = stack.enter_context(_reserve_core())
 
         def prepare() -> None:
             die_with_parent(parent)
             os.sched_setaffinity(0, core)
 
-        with writing(directory):
+        with wrap_os_errors(directory):
             kernel = subprocess.Popen(  # noqa: S603  Our own kernel.
                 command,
                 cwd=directory,
                 env={"LANG": "C"},  # It finds the top of its stack by the variables.
                 stdin=subprocess.DEVNULL,
-                stdout=stack.enter_context((directory / _OPENED).open("wb")),
-                stderr=stack.enter_context((directory / LOG).open("wb")),
+                stdout=stack.enter_context((directory / _OPENED_FILES_LOG).open("wb")),
+                stderr=stack.enter_context((directory / LOG_FILE).open("wb")),
                 start_new_session=True,  # When it ends, it signals its whole group.
                 preexec_fn=prepare,  # noqa: PLW1509  It takes no lock.
             )
@@ -225,41 +229,41 @@ def _booted(settings: MachineSettings, directory: Path) -> Iterator[subprocess.P
 
 
 @contextmanager
-def _own_core() -> Iterator[set[int]]:
+def _reserve_core() -> Iterator[set[int]]:
     """Lend a core that no other machine has; if there is none, all of them.
 
     Only one of a machine's processes runs at a time, and waking the next on another core is slow.
     """
     cores = os.sched_getaffinity(0)
-    with socket.socket(socket.AF_UNIX) as claim:
+    with socket.socket(socket.AF_UNIX) as lock:
         for core in sorted(cores, reverse=True):
             with suppress(OSError):
-                claim.bind(f"\0hearsay-machine-{core}")
+                lock.bind(f"\0hearsay-machine-{core}")
                 cores = {core}
                 break
         yield cores
 
 
-def _messages(kernel: subprocess.Popen[bytes], news: IO[bytes]) -> Iterator[tuple[str, Any]]:
+def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator[tuple[str, Any]]:
     """Yield what the machine tells, until it has ended or hangs."""
     watchdog = _Watchdog(kernel.pid)
-    unread = b""
+    buffer = b""
     has_ended = False
     while not has_ended:
         with suppress(subprocess.TimeoutExpired):
-            has_ended = kernel.wait(1 / _LOOKS_A_SECOND) is not None
-        unread = unread + news.read()
-        at = 0
-        while len(unread) - at > LENGTH.size:
-            end = at + LENGTH.size + LENGTH.unpack_from(unread, at)[0]
-            if end > len(unread):
+            has_ended = kernel.wait(1 / _POLL_HZ) is not None
+        buffer = buffer + events.read()
+        offset = 0
+        while len(buffer) - offset > LENGTH_PREFIX.size:
+            end = offset + LENGTH_PREFIX.size + LENGTH_PREFIX.unpack_from(buffer, offset)[0]
+            if end > len(buffer):
                 break
-            yield pickle.loads(unread[at + LENGTH.size : end])  # noqa: S301  It is no sandbox.
-            at = end
-        unread = unread[at:]
-        if at:
+            yield pickle.loads(buffer[offset + LENGTH_PREFIX.size : end])  # noqa: S301  It is no sandbox.
+            offset = end
+        buffer = buffer[offset:]
+        if offset:
             watchdog = _Watchdog(kernel.pid)
-        elif watchdog.gives_up():
+        elif watchdog.check_hung():
             yield "hanging", None
             return
 
@@ -268,25 +272,25 @@ def _messages(kernel: subprocess.Popen[bytes], news: IO[bytes]) -> Iterator[tupl
 class _Watchdog:
     """Looks at a machine that tells nothing: its clock stands still while a program computes."""
 
-    kernel: int
-    looks: int = 0
-    idle: int = 0
-    used: float = 0.0
-    poked_at: dict[tree.TreeProcess, float] = field(default_factory=dict)
+    kernel_pid: int
+    polls: int = 0
+    idle_s: int = 0
+    cpu_s: float = 0.0
+    signalled_at_cpu_s: dict[tree.TreeProcess, float] = field(default_factory=dict)
 
-    def gives_up(self) -> bool:
+    def check_hung(self) -> bool:
         """Poke each program that has computed for long; the kernel then sees whether it spins."""
-        self.looks += 1  # Unlike a clock, this does not count on after Ctrl-Z.
-        if self.looks % _LOOKS_A_SECOND:
+        self.polls += 1  # Unlike a clock, this does not count on after Ctrl-Z.
+        if self.polls % _POLL_HZ:
             return False
-        used = {member: tree.cpu_seconds(member) for member in tree.living(self.kernel)}
-        for member, now in list(used.items())[1:]:
-            if now - self.poked_at.setdefault(member, now) >= POKE_AFTER_S:
-                self.poked_at[member] = now
-                tree.send([member], signal.SIGALRM)
-        self.idle = self.idle + 1 if sum(used.values()) == self.used else 0
-        self.used = sum(used.values())
-        return self.idle > IDLE_MAX_S or self.looks > BUSY_MAX_S * _LOOKS_A_SECOND
+        used_s = {member: tree.cpu_seconds(member) for member in tree.list_tree(self.kernel_pid)}
+        for member, cpu_s in list(used_s.items())[1:]:
+            if cpu_s - self.signalled_at_cpu_s.setdefault(member, cpu_s) >= SPIN_CHECK_AFTER_S:
+                self.signalled_at_cpu_s[member] = cpu_s
+                tree.send_signal([member], signal.SIGALRM)
+        self.idle_s = self.idle_s + 1 if sum(used_s.values()) == self.cpu_s else 0
+        self.cpu_s = sum(used_s.values())
+        return self.idle_s > IDLE_MAX_S or self.polls > BUSY_MAX_S * _POLL_HZ
 
 
 def _digests(opened: Path) -> dict[str, str]:
@@ -301,24 +305,24 @@ def _digests(opened: Path) -> dict[str, str]:
     return digests
 
 
-def _tidy_up(directory: Path) -> None:
-    for name in (JOB, NEWS, INTERRUPT, _OPENED):
+def _clean_up(directory: Path) -> None:
+    for name in (JOB_FILE, EVENTS_FILE, INTERRUPT_FILE, _OPENED_FILES_LOG):
         (directory / name).unlink(missing_ok=True)
-    mounts.remove(directory / ".machine")
+    mounts.remove_tree(directory / ".machine")
     with suppress(OSError):
-        if not (directory / OUTPUT).stat().st_size:
-            (directory / OUTPUT).unlink()
+        if not (directory / OUTPUT_FILE).stat().st_size:
+            (directory / OUTPUT_FILE).unlink()
 
 
-def _require_good_end(last: dict[str, Any], job: MachineJob, directory: Path) -> None:
+def _raise_if_failed(last: dict[str, Any], job: MachineJob, directory: Path) -> None:
     """Raise the job's error, if it had one; ``last`` has the last message of each kind."""
-    log = directory / LOG
+    log = directory / LOG_FILE
     at = f"at {last.get('time', 0) / 1e9:.1f} s of virtual time"
     if "spinning" in last:
         command, folder = last["spinning"]
-        whose = f" of {folder.name}" if folder.is_relative_to(INSIDE) else ""
+        owner = f" of {folder.name}" if folder.is_relative_to(GUEST_DIR) else ""
         raise EnvironmentFailure(
-            f"{at}, a program{whose} spins without any system call, so time cannot pass:"
+            f"{at}, a program{owner} spins without any system call, so time cannot pass:"
             f" {command:.200}; let its loop sleep or yield"
             + ("" if job.lingers else ", or make a live run")
         )
@@ -335,21 +339,23 @@ def _require_good_end(last: dict[str, Any], job: MachineJob, directory: Path) ->
     log.unlink()
     if (error := last.get("error")) is not None:
         error.args = tuple(
-            it.replace(str(INSIDE), str(directory)) if isinstance(it, str) else it
+            it.replace(str(GUEST_DIR), str(directory)) if isinstance(it, str) else it
             for it in error.args
         )
         raise error
     if "answer" not in last and job.until_ns == FOREVER:
-        raise EnvironmentFailure(f"Hearsay ended in the machine {at}; see {directory / OUTPUT}")
+        raise EnvironmentFailure(
+            f"Hearsay ended in the machine {at}; see {directory / OUTPUT_FILE}"
+        )
 
 
 def work() -> None:
     """Be the worker: call the job's function, and tell its answer."""
-    job = msgspec.json.decode((DOOR / JOB).read_bytes(), type=MachineJob)
+    job = msgspec.json.decode((SHARED_DIR / JOB_FILE).read_bytes(), type=MachineJob)
     try:
-        tell("answer", resolve_name(job.function)(job.argument))
+        send_to_host("answer", resolve_name(job.function)(job.argument))
     except BaseException as error:  # noqa: BLE001  The caller raises it again.
-        tell("error", portable(error))
+        send_to_host("error", picklable_error(error))
     flush_output()
     os._exit(0)  # A user's threads must not keep the machine running.
 
@@ -357,5 +363,5 @@ def work() -> None:
 def await_start() -> None:
     """Wait for ``START_NS``.  What the function did before has no effect on its timing then."""
     gc.collect()
-    collect_seldom()
+    relax_gc()
     time.sleep(max(0, START_NS - monotonic_ns()) / 1e9)  # noqa: TID251  Virtual time.

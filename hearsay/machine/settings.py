@@ -32,21 +32,21 @@ class MachineSettings(Struct, frozen=True, kw_only=True, rename="kebab"):
     memory_mb: Annotated[int, Meta(ge=128, le=1_000_000)] = 2_048
 
 
-def machine_settings(given: Mapping[str, str], seed: int) -> MachineSettings:
-    """Return the settings with the ``given`` values; ``seed`` is the default of its own.
+def machine_settings(overrides: Mapping[str, str], seed: int) -> MachineSettings:
+    """Return the settings with the ``overrides`` values; ``seed`` is the default of its own.
 
     Raises:
         BadInput: A name is unknown, or a value is no whole number in its range.
     """
-    kinds = {field.encode_name: field for field in structs.fields(MachineSettings)}
+    fields = {field.encode_name: field for field in structs.fields(MachineSettings)}
     values = {"seed": seed}
-    for name, text in given.items():
-        if (field := kinds.get(name.replace("_", "-"))) is None:
-            raise BadOption("--machine", not_one_of(name, kinds))
+    for name, text in overrides.items():
+        if (field := fields.get(name.replace("_", "-"))) is None:
+            raise BadOption("--machine", not_one_of(name, fields))
         try:
             values[field.name] = msgspec.convert(text, field.type, strict=False)
         except msgspec.ValidationError as error:
             limits = "".join(f" from {it.ge:,} to {it.le:,}" for it in get_args(field.type)[1:])
-            said = f"{name}={text}: expected a whole number{limits}"
-            raise BadOption("--machine", said) from error
+            message = f"{name}={text}: expected a whole number{limits}"
+            raise BadOption("--machine", message) from error
     return MachineSettings(**values)

@@ -14,11 +14,11 @@ from hearsay.driver.driver import Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
 from hearsay.histories.call import Call
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
-from hearsay.runs.workload_file import clients_of
+from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
@@ -32,11 +32,11 @@ from hearsay.workloads.generators.base import (
     once,
 )
 from hearsay.workloads.generators.combinators import UntilOk
-from hearsay.workloads.generators.rng import draws_from
+from hearsay.workloads.generators.rng import rng_state_from
 from hearsay.workloads.generators.scripted import Scripted
 
 
-def driver_of(
+def make_driver(
     options: RunOptions,
     workload: Workload,
     schedule: Schedule,
@@ -51,7 +51,7 @@ def driver_of(
 
     ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
     """
-    reads_at_end = script is None or script.final_reads
+    has_final_reads = script is None or script.final_reads
     time_limit = Nanos(int(options.time_s * 1e9))
     return Driver(
         DriverOptions(
@@ -59,18 +59,20 @@ def driver_of(
             nodes_count=options.nodes,
             time_limit=time_limit,
             operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
-            quiet=Nanos(round(workload.quiet_s * 1e9) if reads_at_end else 0),
+            quiet=Nanos(round(workload.quiet_s * 1e9) if has_final_reads else 0),
             recovery_max=recovery_max,
-            reconnect_ops=clients_of(options).reconnect_ops,
-            reaction_max=round(1.5e9 * (options.stall_max_s or 0)),  # Or no fault would show one.
-            failover_max=round(1e9 * (options.failover_time_s or 0)),
+            reconnect_ops=client_options_of(options).reconnect_ops,
+            reaction_max_ns=round(
+                1.5e9 * (options.stall_max_s or 0)
+            ),  # Or no fault would show one.
+            failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
             keeps_durations=options.fault_time is not None,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script
-        else _drawn(options, workload, interleaves_transactions, first_read),
-        partial(generator_of, workload, is_final=True) if reads_at_end else lambda _: Calls(()),
+        else _random_generator(options, workload, interleaves_transactions, first_read),
+        partial(generator_of, workload, is_final=True) if has_final_reads else lambda _: Calls(()),
         fault_times(schedule),
     )
 
@@ -83,7 +85,7 @@ def fault_times(schedule: Schedule) -> list[FaultTime]:
     ]
 
 
-def as_used(planned: Schedule, driver: Driver) -> Schedule:
+def actual_schedule(planned: Schedule, driver: Driver) -> Schedule:
     """Return a paced plan with the times that ``driver`` has given its faults, as far as it got."""
     steps = [
         replace(
@@ -93,33 +95,33 @@ def as_used(planned: Schedule, driver: Driver) -> Schedule:
             waits=False,
             holds=False,
         )
-        for step, used in zip(planned.steps, driver.times_used(), strict=False)
+        for step, used in zip(planned.steps, driver.actual_fault_times(), strict=False)
     ]
     ends = (step.end_ns for step in (*steps, planned.steps[-1]))
     return Schedule(steps=(*steps, heal_at(max(ends))))
 
 
-def _drawn(
+def _random_generator(
     options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None
 ) -> Generator:
     can_conflict = interleaves and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers
     )
-    calls = generator_of(workload, options.stream("workload"))
+    calls = generator_of(workload, options.rng("workload"))
     if first_read is not None:
         calls = Phases((UntilOk(Repeat(once(first_read))), calls))
     return Stagger(
         Nanos(max(1, int(1e9 / options.rate_hz))),
-        draws_from(options.stream("pace")),
+        rng_state_from(options.rng("pace")),
         calls,
-        burst=clients_of(options).burst or (TXN_BURST if can_conflict else 1),
+        burst=client_options_of(options).burst or (TXN_BURST if can_conflict else 1),
     )
 
 
-def opening_of(options: RunOptions, schedule: Schedule) -> Opened:
+def journal_header(options: RunOptions, schedule: Schedule) -> JournalHeader:
     """Return the first line of the run's journal."""
     faults = tuple(step.describe() for step in schedule.steps[:-1])
-    return Opened(
+    return JournalHeader(
         workload=options.workload,
         workload_place=options.workload_place or UNSET,
         options=options.workload_options,

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.checker.metrics import AVAILABILITY
 from hearsay.driver.pacing import pace_scale
 from hearsay.nemesis.catalogue import Catalogue
@@ -19,13 +19,13 @@ from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisErr
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.kinds import ALL
 from hearsay.nemesis.plan import Pace, plan
-from hearsay.nemesis.schedule import Schedule, check_fits
+from hearsay.nemesis.schedule import Schedule, check_against_cluster
 from hearsay.planning.schedule_file import load_schedule
 from hearsay.runs.limits import read_duration
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 
-ALL_AT_ONCE: Final = 3
+ALL_FAULTS_CONCURRENCY: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
 
 FAULT_MARGIN_S: Final = (Pace().first_ns + Pace().recovery_ns + Pace().tail_ns) / 1e9
@@ -63,12 +63,12 @@ def plan_faults(
         return load_schedule(options.schedule, nodes, catalogue)
     at_once = options.at_once
     if at_once is None:
-        at_once = ALL_AT_ONCE if ALL in options.faults else 1
+        at_once = ALL_FAULTS_CONCURRENCY if ALL in options.faults else 1
     until = Nanos(int(options.time_s * 1e9))
     fixed = fixed_pace(options)
     try:
         return plan(
-            derive(options.seed, "nemesis"),
+            derive_rng(options.seed, "nemesis"),
             fault_kinds(options, catalogue),
             nodes,
             until,
@@ -87,9 +87,9 @@ def plan_faults(
 def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
     """Return the kinds and variants that ``--faults`` asks for, with "all" spelled out."""
     nodes = node_names(options)
-    kinds = (kind for kind in options.faults if not catalogue.is_void(kind, nodes))
-    named = (catalogue.routine(nodes) if kind == ALL else (kind,) for kind in kinds)
-    return tuple(chain.from_iterable(named))
+    kinds = (kind for kind in options.faults if not catalogue.is_noop(kind, nodes))
+    expanded = (catalogue.default_kinds(nodes) if kind == ALL else (kind,) for kind in kinds)
+    return tuple(chain.from_iterable(expanded))
 
 
 def fixed_pace(options: RunOptions) -> Pace | None:
@@ -98,70 +98,72 @@ def fixed_pace(options: RunOptions) -> Pace | None:
     If the run requires availability, its faults must outlast the time-out: else a node that just
     waits for their end is available.
     """
-    usual = Pace()
+    default = Pace()
     if options.fault_time is not None:
         return _requested_pace(options, options.fault_time)
     if AVAILABILITY not in options.workload_options:
         return None
-    if (least_ns := options.operation_timeout_ms * MS + SECOND) <= usual.duration_min_ns:
-        return usual
+    if (min_ns := options.operation_timeout_ms * MS + SECOND) <= default.duration_min_ns:
+        return default
     return Pace(
-        duration_min_ns=least_ns,
-        duration_max_ns=least_ns + usual.duration_max_ns - usual.duration_min_ns,
-        interval_ns=least_ns + usual.recovery_ns,
+        duration_min_ns=min_ns,
+        duration_max_ns=min_ns + default.duration_max_ns - default.duration_min_ns,
+        interval_ns=min_ns + default.recovery_ns,
     )
 
 
 def read_fault_time(text: str) -> tuple[float, float]:
     """Return the least and the most seconds of ``--fault-time``; raise ``BadInput`` if wrong."""
-    least, _, most = text.partition("..")
-    least_s, most_s = (read_duration("fault-time", it) for it in (least, most or least))
-    if not 0.001 <= least_s <= most_s < math.inf:
-        why = "must be a time, or a range such as 2s..5s, of at least 1 ms"
-        raise BadOption("--fault-time", f"{text!r} {why}")
-    return least_s, most_s
+    low, _, high = text.partition("..")
+    min_s, max_s = (read_duration("fault-time", it) for it in (low, high or low))
+    if not 0.001 <= min_s <= max_s < math.inf:
+        reason = "must be a time, or a range such as 2s..5s, of at least 1 ms"
+        raise BadOption("--fault-time", f"{text!r} {reason}")
+    return min_s, max_s
 
 
 def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
-    least_s, most_s = read_fault_time(fault_time)
+    min_s, max_s = read_fault_time(fault_time)
     if options.at_events:
-        why = "it cannot be combined with --at-events, whose faults are cut to fit their events"
-        raise BadOption("--fault-time", why)
-    if options.faults and options.time_s < most_s + 1:
+        reason = "it cannot be combined with --at-events, whose faults are cut to fit their events"
+        raise BadOption("--fault-time", reason)
+    if options.faults and options.time_s < max_s + 1:
         raise BadOption(
             "--fault-time",
-            f"a fault of {most_s:g} s does not fit into a run of {options.time_s:g} s;"
-            f" give --time {math.ceil(most_s + FAULT_MARGIN_S)} or more",
+            f"a fault of {max_s:g} s does not fit into a run of {options.time_s:g} s;"
+            f" give --time {math.ceil(max_s + FAULT_MARGIN_S)} or more",
         )
-    usual = Pace()
-    least_ns = round(least_s * 1e9)
+    default = Pace()
+    min_ns = round(min_s * 1e9)
     # In a short run, the calm times around the fault give way.
-    share = min(1, max(0, options.time_s - least_s - 0.001) / FAULT_MARGIN_S)
+    share = min(1, max(0, options.time_s - min_s - 0.001) / FAULT_MARGIN_S)
     return Pace(
-        first_ns=int(usual.first_ns * share),
-        duration_min_ns=least_ns,
-        duration_max_ns=round(most_s * 1e9),
-        recovery_ns=int(usual.recovery_ns * share),
-        interval_ns=usual.interval_ns - usual.duration_min_ns + least_ns,
-        tail_ns=int(usual.tail_ns * share),
+        first_ns=int(default.first_ns * share),
+        duration_min_ns=min_ns,
+        duration_max_ns=round(max_s * 1e9),
+        recovery_ns=int(default.recovery_ns * share),
+        interval_ns=default.interval_ns - default.duration_min_ns + min_ns,
+        tail_ns=int(default.tail_ns * share),
     )
 
 
-def left_out(options: RunOptions, catalogue: Catalogue) -> list[str]:
+def describe_omitted_faults(options: RunOptions, catalogue: Catalogue) -> list[str]:
     """Return lines that say which faults the kinds in ``--faults`` leave out, and why."""
     if options.schedule is not None:
         return []
     nodes = node_names(options)
     lines = []
     for kind in filter(catalogue.kinds.__contains__, options.faults):
-        if catalogue.is_void(kind, nodes):
+        if catalogue.is_noop(kind, nodes):
             lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
         with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
-            lines += [f"--faults {kind} leaves out {it}" for it in catalogue.missing(kind, nodes)]
+            lines += [
+                f"--faults {kind} leaves out {it}" for it in catalogue.describe_missing(kind, nodes)
+            ]
     if ALL in options.faults:
-        for why, kinds in catalogue.left_out(nodes).items():
+        for reason, kinds in catalogue.excluded_kinds(nodes).items():
             if unnamed := [kind for kind in kinds if kind not in options.faults]:
-                lines.append(f"--faults all leaves out {', '.join(unnamed)}: {why}")
+                lines.append(f"--faults all leaves out {', '.join(unnamed)}: {reason}")
     return lines
 
 
@@ -186,7 +188,7 @@ def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
     return replace(options, faults=tuple(kinds), time_s=time_s)
 
 
-def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
+def read_run_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
     """Read the fault schedule of ``run``, and check that it fits the cluster of ``options``.
 
     Raises:
@@ -194,7 +196,7 @@ def fitting_schedule(run: RunDirectory, options: RunOptions) -> Schedule:
     """
     schedule = run.read_schedule()
     try:
-        check_fits(schedule, node_names(options))
+        check_against_cluster(schedule, node_names(options))
     except NemesisError as error:
         raise BadInput(f"{run.schedule}: {error}") from error
     return schedule

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
 from hearsay.checker.base import Checker
-from hearsay.judging.asked import checkers_of, with_promise
+from hearsay.judging.asked import apply_guarantee, checkers_of
 from hearsay.judging.inspector import inspector_class
 from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.links.switch.hosts import why_no_hosts
+from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.faults import (
@@ -29,13 +29,13 @@ from hearsay.planning.system_file import (
     system_for,
 )
 from hearsay.runs.options import GivenOptions, RunOptions
-from hearsay.runs.parsing import check_options
+from hearsay.runs.parsing import validate_options
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
 
-FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
+SINGLE_NODE_FAULTS: Final = ("kill", "pause")
 """The default faults for a single node, which has no links to partition."""
 
 
@@ -65,7 +65,7 @@ class RunSpec:
 def live_options(seed: int, given: GivenOptions) -> RunOptions:
     """Return the options of a live run; those that are not ``given`` have their defaults."""
     if given.get("nodes") == 1 and "faults" not in given:
-        given = {**given, "faults": FAULTS_OF_ONE_NODE}
+        given = {**given, "faults": SINGLE_NODE_FAULTS}
     return RunOptions(seed=seed, **given)
 
 
@@ -85,7 +85,7 @@ def resolve(
     catalogue = catalogue_of(system)
     if schedule is None:
         options = apply_schedule(options, catalogue)
-    check_options(options)
+    validate_options(options)
     workload = workload_of(options, objects)
     if schedule is None:
         schedule = plan_faults(options, catalogue)
@@ -111,7 +111,7 @@ def require_environment(spec: RunSpec) -> None:
     require_linux()
     if spec.options.deterministic:
         require_machine(machine_settings(spec.options.machine, spec.options.seed))
-    elif spec.system.network == "hosts" and (reason := why_no_hosts()) is not None:
+    elif spec.system.network == "hosts" and (reason := hosts_unsupported_reason()) is not None:
         raise EnvironmentFailure(f"--network hosts: {reason}")
 
 
@@ -135,4 +135,4 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         automatic_failover=system.automatic_failover,
     )
     inspector_class(options)  # An error in its name must not show only when the run is over.
-    return with_promise(options, workload, system.promises)
+    return apply_guarantee(options, workload, system.promises)

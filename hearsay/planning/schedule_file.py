@@ -10,7 +10,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.schedule import Schedule, check_fits
+from hearsay.nemesis.schedule import Schedule, check_against_cluster
 
 
 def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> Schedule:
@@ -25,7 +25,7 @@ def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> S
         text = file.read_bytes()
         if file.suffix == ".json":
             stored = schedule.decode(text)
-            check_fits(stored, nodes)
+            check_against_cluster(stored, nodes)
             catalogue.check(stored)
             return stored
         return toml_schedule.read(text.decode(), nodes, catalogue)

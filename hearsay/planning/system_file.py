@@ -22,16 +22,16 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.parsing import refuse_message_limit
-from hearsay.runs.project import file_named
+from hearsay.runs.project import source_file
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
-from hearsay.runs.workload_file import absolute
+from hearsay.runs.workload_file import absolute_import_path
 from hearsay.system_under_test.definition import (
     NETWORKS,
     nodes_by_role,
     options_of,
-    require_complete,
+    validate_system,
     with_settings,
 )
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
@@ -47,23 +47,23 @@ def load_catalogue(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Ca
     return catalogue_of(system_for(options, objects))
 
 
-def load_system(where: str, objects: UserObjects = NO_OBJECTS) -> System:
-    """Return the system that ``where`` names.  This imports, and so runs, the user's code.
+def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
+    """Return the system that ``import_path`` names.  This imports, and so runs, the user's code.
 
     Raises:
         BadInput: There is no such file, module or name, or it is not a ``System``.
     """
     if objects.system is not None:
         return objects.system
-    if where in SYSTEMS:
-        return _bundled(where)
-    if where.isidentifier() and importlib.util.find_spec(where) is None:
-        raise BadOption("--system", not_one_of(where, SYSTEMS))
-    return load(where, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
+    if import_path in SYSTEMS:
+        return _load_bundled(import_path)
+    if import_path.isidentifier() and importlib.util.find_spec(import_path) is None:
+        raise BadOption("--system", not_one_of(import_path, SYSTEMS))
+    return load(import_path, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
 
 
-def code_from(system: str | None, run: RunDirectory) -> dict[str, str | None]:
-    """Return the options of ``run`` that ``--system`` replaces, as ``in_project`` takes them.
+def code_overrides(system: str | None, run: RunDirectory) -> dict[str, str | None]:
+    """Return the options of ``run`` that ``--system`` replaces, as ``resolve_in_project`` takes them.
 
     Raises:
         BadInput: The system cannot be loaded, or the run was simulated.
@@ -73,36 +73,40 @@ def code_from(system: str | None, run: RunDirectory) -> dict[str, str | None]:
     record = run.read_record()
     if record.is_simulated:
         raise BadOption("--system", f"{run.path.name} is a simulated run of the built-in cluster")
-    import_path = absolute(SYSTEMS[system].module if system in SYSTEMS else system, "system")
-    named: dict[str, str | None] = {
+    import_path = absolute_import_path(
+        SYSTEMS[system].module if system in SYSTEMS else system, "system"
+    )
+    expanded: dict[str, str | None] = {
         "system": system if system in SYSTEMS else import_path,
         "inspector": inspector_of(load_system(system)),
     }
     workload = record.options.workload_place or ""
     if listed := re.search(r"\.workloads\[[\w-]+]$", workload):
-        named["workload_place"] = import_path + listed[0]
-    elif workload and file_named(workload) == file_named(record.system_place):
-        named["workload_place"] = f"{import_path.rpartition(':')[0]}:{workload.rpartition(':')[2]}"
-    return named
+        expanded["workload_place"] = import_path + listed[0]
+    elif workload and source_file(workload) == source_file(record.system_place):
+        expanded["workload_place"] = (
+            f"{import_path.rpartition(':')[0]}:{workload.rpartition(':')[2]}"
+        )
+    return expanded
 
 
 def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System:
     """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
     system = with_settings(load_system(options.system, objects), options.settings)
-    require_complete(system)
-    special = {
+    validate_system(system)
+    built_in_only = {
         "--bug": options.bug,
         "--reads": None if options.reads == OPTIONS["reads"].default else options.reads,
         "--option retries": options.workload_options.get("retries"),
     }
-    for flag, value in special.items():
+    for flag, value in built_in_only.items():
         name = flag.split()[-1].lstrip("-")
         if value is not None and name not in options_of(system):
             raise BadOption(
                 flag, f"works only with the built-in cluster, not with {options.system}"
             )
         system = system if value is None else with_settings(system, {name: str(value)}, flag)
-    system = on_network(system, options.network)
+    system = with_network(system, options.network)
     if system.network == "hosts" and overrides(system, "address"):
         raise BadInput(
             f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, where"
@@ -117,7 +121,7 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
     return system
 
 
-def on_network(system: System, network: str | None) -> System:
+def with_network(system: System, network: str | None) -> System:
     """Return ``system`` with the ``network`` that a run names, if it names one.
 
     Raises:
@@ -143,27 +147,27 @@ def inspector_of(system: System) -> str:
     if not file.endswith(".py"):
         return system.inspector
     owner = next(kind for kind in type(system).__mro__ if "inspector" in vars(kind))
-    beside = getattr(sys.modules.get(owner.__module__), "__file__", "")
-    return f"{(Path(beside).parent / file).resolve()}{colon}{name}"
+    module_file = getattr(sys.modules.get(owner.__module__), "__file__", "")
+    return f"{(Path(module_file).parent / file).resolve()}{colon}{name}"
 
 
-def count_nodes(system: System, wanted: int | None) -> int | None:
-    """Return the number of nodes for a run that asks for ``wanted``; ``None`` is the default.
+def count_nodes(system: System, requested: int | None) -> int | None:
+    """Return the number of nodes for a run that asks for ``requested``; ``None`` is the default.
 
     Raises:
         BadInput: The roles of ``system`` are wrong, or add up to another number.
     """
     total = sum(map(len, nodes_by_role(system).values()))
-    if total and wanted not in (None, total):
+    if total and requested not in (None, total):
         raise BadOption(
             "--nodes",
             f"{type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
-            f" {total} nodes and not {wanted}; leave --nodes out",
+            f" {total} nodes and not {requested}; leave --nodes out",
         )
-    return total or wanted or system.defaults.nodes
+    return total or requested or system.defaults.nodes
 
 
-def _bundled(name: str) -> System:
+def _load_bundled(name: str) -> System:
     """Return a system that comes with Hearsay.
 
     Raises:
@@ -182,8 +186,12 @@ def _bundled(name: str) -> System:
 def _install_command(extra: str) -> str:
     """Return the command that adds the packages of one of Hearsay's extras to this environment."""
     marker = f'; extra == "{extra}"'
-    needs = metadata.requires("hearsay") or ()
-    packages = [need.removesuffix(marker) for need in needs if need.endswith(marker)]
+    requirements = metadata.requires("hearsay") or ()
+    packages = [
+        requirement.removesuffix(marker)
+        for requirement in requirements
+        if requirement.endswith(marker)
+    ]
     if importlib.util.find_spec("pip") is None:  # uv makes environments without it.
         return shlex.join(["uv", "pip", "install", *packages, "--python", sys.executable])
     return shlex.join([sys.executable, "-m", "pip", "install", *packages])

@@ -16,10 +16,10 @@ from hearsay.histories.notation import describe_call, describe_key, describe_val
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import format_count
 
-_STEPS_WHOLE_MAX: Final = 6
+_STEPS_SHOWN_MAX: Final = 6
 """A longer transaction is cut down to the steps that its arrows touch."""
 
-_ELEMENTS_WHOLE_MAX: Final = 5
+_ELEMENTS_SHOWN_MAX: Final = 5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,14 +27,14 @@ class Box:
     """One transaction of a cycle, as lines of text: its title, and then its steps.
 
     Attributes:
-        entered: The line at which the arrow from the transaction before it ends.
-        left: The line at which ``edge``, the arrow to the next transaction, begins.  The order of
+        in_line: The line at which the arrow from the transaction before it ends.
+        out_line: The line at which ``edge``, the arrow to the next transaction, begins.  The order of
             processes and of real time concerns a whole transaction, so its arrows touch line 0.
     """
 
     lines: tuple[str, ...]
-    entered: int
-    left: int
+    in_line: int
+    out_line: int
     edge: Dependency
 
 
@@ -45,36 +45,44 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
         KeyError: The cycle names an operation that is not in ``history``.
     """
     ops = [history.op(edge.earlier) for edge in cycle]
-    steps = [list(_steps(op)) for op in ops]
-    ends = [_ends(edge, steps[at], steps[(at + 1) % len(ops)]) for at, edge in enumerate(cycle)]
+    steps = [list(_micro_ops(op)) for op in ops]
+    ends = [
+        _edge_endpoints(edge, steps[index], steps[(index + 1) % len(ops)])
+        for index, edge in enumerate(cycle)
+    ]
     boxes = []
-    for at, (op, edge) in enumerate(zip(ops, cycle, strict=True)):
-        entered, left = ends[at - 1][1], ends[at][0]
+    for index, (op, edge) in enumerate(zip(ops, cycle, strict=True)):
+        in_step, out_step = ends[index - 1][1], ends[index][0]
         # A read is worded with the elements that it saw or missed, by the arrows that touch it.
-        about = {(entered, ends[at - 1][0]), (left, ends[at][1])}
+        peers = {(in_step, ends[index - 1][0]), (out_step, ends[index][1])}
         unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
         where = f" at {op.node}" if op.node else ""
-        lines: list[tuple[_Step | None, str]] = [
+        lines: list[tuple[_MicroOp | None, str]] = [
             (None, f"{names[op.index]}: op {op.index}, process {op.process}{where}{unknown}")
         ]
-        is_short = len(steps[at]) <= _STEPS_WHOLE_MAX
-        shown = set(steps[at]) if is_short else {entered, left}
-        for is_shown, group in groupby(steps[at], shown.__contains__):
+        is_short = len(steps[index]) <= _STEPS_SHOWN_MAX
+        shown = set(steps[index]) if is_short else {in_step, out_step}
+        for is_shown, group in groupby(steps[index], shown.__contains__):
             run = list(group)
             if is_shown or len(run) == 1:
                 for step in run:
-                    written = sorted(b.written for a, b in about if a == step and b and b.written)
+                    written = sorted(b.written for a, b in peers if a == step and b and b.written)
                     lines.append((step, _describe(step, written)))
             else:
                 lines.append((run[0], f"... {format_count(len(run), 'more step')}"))
-        places, texts = zip(*lines, strict=True)
+        line_steps, texts = zip(*lines, strict=True)
         boxes.append(
-            Box(lines=texts, entered=places.index(entered), left=places.index(left), edge=edge)
+            Box(
+                lines=texts,
+                in_line=line_steps.index(in_step),
+                out_line=line_steps.index(out_step),
+                edge=edge,
+            )
         )
     return boxes
 
 
-class _Step(NamedTuple):
+class _MicroOp(NamedTuple):
     """A step of a transaction, with what it wrote or read in printed form."""
 
     number: int
@@ -86,10 +94,10 @@ class _Step(NamedTuple):
     offset: int | None = None
 
 
-def _steps(op: Op) -> Iterator[_Step]:
+def _micro_ops(op: Op) -> Iterator[_MicroOp]:
     answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
     for number, call in enumerate(steps_of(op.call)):
-        step = _Step(number, describe_key(call.key), describe_call(call))
+        step = _MicroOp(number, describe_key(call.key), describe_call(call))
         match call:
             case Write(value=value) | Append(element=value):
                 step = step._replace(written=describe_value(value), is_list=type(call) is Append)
@@ -108,9 +116,9 @@ def _steps(op: Op) -> Iterator[_Step]:
         yield step
 
 
-def _ends(
-    edge: Dependency, earlier: Sequence[_Step], later: Sequence[_Step]
-) -> tuple[_Step | None, _Step | None]:
+def _edge_endpoints(
+    edge: Dependency, earlier: Sequence[_MicroOp], later: Sequence[_MicroOp]
+) -> tuple[_MicroOp | None, _MicroOp | None]:
     """Return the steps at which ``edge`` begins and ends; ``None`` means the whole transaction."""
     writes, overwrites = (
         [step for step in steps if step.key == edge.key and step.written]
@@ -123,12 +131,12 @@ def _ends(
     # In a list, the first append follows the others' elements; a register shows its last write.
     if overwrites and not overwrites[0].is_list:
         overwrites.reverse()
-    read_from = [(w, r) for r, w in product(later_reads, writes[::-1]) if _shows(r, w)]
+    read_from = [(w, r) for r, w in product(later_reads, writes[::-1]) if _observes(r, w)]
     match edge.kind:
         case "wr":
             pairs = read_from
         case "rw":
-            pairs = [(r, w) for r, w in product(reads, overwrites) if not _shows(r, w)]
+            pairs = [(r, w) for r, w in product(reads, overwrites) if not _observes(r, w)]
         case "ww":
             replaced = [w for w, _ in read_from if not w.is_list]
             pairs = [
@@ -141,15 +149,15 @@ def _ends(
     return pairs[0] if pairs else (None, None)
 
 
-def _shows(read: _Step, write: _Step) -> bool:
+def _observes(read: _MicroOp, write: _MicroOp) -> bool:
     return write.written in (read.seen or ())
 
 
-def _describe(step: _Step, about: Sequence[str]) -> str:
-    """Word a step; a read says whether it has the values ``about``."""
+def _describe(step: _MicroOp, values: Sequence[str]) -> str:
+    """Word a step; a read says whether it has the values ``values``."""
     if step.seen is None:
         return step.text
-    value = excerpt(step.seen, about, _ELEMENTS_WHOLE_MAX)
+    value = excerpt(step.seen, values, _ELEMENTS_SHOWN_MAX)
     text = f"{step.text} -> [{value}]" if step.is_list else f"{step.text} -> {value}"
-    absent = " or ".join(each for each in about if each not in step.seen)
+    absent = " or ".join(each for each in values if each not in step.seen)
     return f"{text}{' without' if step.is_list else ', not'} {absent}" if absent else text

@@ -22,12 +22,12 @@ from typing import Final
 from hearsay.checker.verdict import Anomaly, Dependency
 from hearsay.histories.history import History
 from hearsay.report.cycle_boxes import Box, boxes_of
-from hearsay.report.wording import shorten, visible
+from hearsay.report.wording import printable, shorten
 
-STEPS_MAX: Final = 100
+EDGES_MAX: Final = 100
 """The most edges that a drawn cycle may have; larger cycles are only described in words."""
 
-_LINE_MAX: Final = 64
+_LINE_CHARS_MAX: Final = 64
 _CHAR_PX: Final = 7.3
 _LINE_PX: Final = 22
 _LABEL_PX: Final = 20
@@ -37,7 +37,7 @@ _LANE_PX: Final = 22
 _LANES_APART_PX: Final = 10
 _LEFT_PX: Final = _LANE_PX + 2
 
-_MEANINGS: Final = {
+_EDGE_DESCRIPTIONS: Final = {
     "ww": "{1} wrote after {0}",
     "wr": "{1} read {0}'s write",
     "rw": "{0} missed {1}'s write",
@@ -68,10 +68,10 @@ def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
 
     Return ``None`` if the anomaly is not a cycle in this history, or if the cycle is too large.
     """
-    if not 0 < len(anomaly.cycle) <= STEPS_MAX:
+    if not 0 < len(anomaly.cycle) <= EDGES_MAX:
         return None
     try:
-        return picture(anomaly.cycle, history, names_in_cycle(anomaly), anomaly.explanation)
+        return cycle_svg(anomaly.cycle, history, names_in_cycle(anomaly), anomaly.explanation)
     except KeyError:
         return None
 
@@ -81,7 +81,7 @@ def names_in_cycle(anomaly: Anomaly) -> dict[int, str]:
     return {edge.earlier: f"T{number}" for number, edge in enumerate(anomaly.cycle, start=1)}
 
 
-def picture(
+def cycle_svg(
     cycle: Sequence[Dependency], history: History, names: dict[int, str], title: str
 ) -> str:
     """Return the ``<svg>`` element of a cycle, which is also a complete SVG document.
@@ -91,13 +91,13 @@ def picture(
     """
     boxes = boxes_of(cycle, history, names)
     labels = [_label(edge, names) for edge in cycle]
-    longest = max(len(_cut(line)) for box in boxes for line in box.lines)
-    inner = round(max(longest, *(len(a + b) for a, b in labels)) * _CHAR_PX) + 2 * _PADDING_PX
+    longest = max(len(_elide_middle(line)) for box in boxes for line in box.lines)
+    inner_px = round(max(longest, *(len(a + b) for a, b in labels)) * _CHAR_PX) + 2 * _PADDING_PX
     heights = [len(box.lines) * _LINE_PX + _GAP_PX + _LABEL_PX for box in boxes]
     tops = list(accumulate(heights, initial=1))
-    width, height = _LEFT_PX + inner + _LANE_PX + _LANES_APART_PX + 2, tops[-1] - _GAP_PX // 2
-    parts = [part for at, box in enumerate(boxes) for part in _box(box, tops[at], inner)]
-    parts += (_arrow(boxes, at, tops, inner, label) for at, label in enumerate(labels))
+    width, height = _LEFT_PX + inner_px + _LANE_PX + _LANES_APART_PX + 2, tops[-1] - _GAP_PX // 2
+    parts = [part for index, box in enumerate(boxes) for part in _box(box, tops[index], inner_px)]
+    parts += (_arrow(boxes, index, tops, inner_px, label) for index, label in enumerate(labels))
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" class="cycle" role="img" width="{width}"'
         f' height="{height}" viewBox="0 0 {width} {height}"><title>{escape(shorten(title))}</title>'
@@ -107,8 +107,10 @@ def picture(
 
 def _label(edge: Dependency, names: dict[int, str]) -> tuple[str, str]:
     """Return the name of an arrow, "rw x", and its meaning, ": T1 missed T2's write"."""
-    meaning = _MEANINGS.get(edge.kind, "").format(names[edge.earlier], names[edge.later])
-    return _cut(f"{edge.kind} {edge.key}".rstrip()), meaning and f": {meaning}"
+    description = _EDGE_DESCRIPTIONS.get(edge.kind, "").format(
+        names[edge.earlier], names[edge.later]
+    )
+    return _elide_middle(f"{edge.kind} {edge.key}".rstrip()), description and f": {description}"
 
 
 def _box(box: Box, top: int, width: int) -> Iterator[str]:
@@ -120,24 +122,24 @@ def _box(box: Box, top: int, width: int) -> Iterator[str]:
             yield f'<path class="divider" d="M{_LEFT_PX + 1} {y}h{width - 2}"/>'
         yield (
             f'<text class="{"step" if number else "title"}" x="{_LEFT_PX + _PADDING_PX}"'
-            f' y="{y + 15}">{escape(_cut(line))}</text>'
+            f' y="{y + 15}">{escape(_elide_middle(line))}</text>'
         )
 
 
 def _arrow(
-    boxes: Sequence[Box], at: int, tops: Sequence[int], width: int, label: tuple[str, str]
+    boxes: Sequence[Box], index: int, tops: Sequence[int], width: int, label: tuple[str, str]
 ) -> str:
-    """Draw the arrow that leaves the box ``at``, with its label and the two lines it touches."""
-    following = (at + 1) % len(boxes)
-    one, other = boxes[at], boxes[following]
-    rows = (tops[at] + one.left * _LINE_PX, tops[following] + other.entered * _LINE_PX)
+    """Draw the arrow that leaves the box ``index``, with its label and the two lines it touches."""
+    following = (index + 1) % len(boxes)
+    one, other = boxes[index], boxes[following]
+    rows = (tops[index] + one.out_line * _LINE_PX, tops[following] + other.in_line * _LINE_PX)
     # An arrow that ends at a line keeps clear of one that begins there.
-    begin = rows[0] + _LINE_PX // 2 + 5 * (one.left == one.entered)
-    end = rows[1] + _LINE_PX // 2 - 5 * (other.left == other.entered)
+    begin = rows[0] + _LINE_PX // 2 + 5 * (one.out_line == one.in_line)
+    end = rows[1] + _LINE_PX // 2 - 5 * (other.out_line == other.in_line)
     if following:  # Neighbouring arrows take turns on two lanes, since they may overlap.
         x = _LEFT_PX + width
         outward = 1
-        lane = _LANE_PX + at % 2 * _LANES_APART_PX
+        lane = _LANE_PX + index % 2 * _LANES_APART_PX
         anchor = "end"
     else:
         x = _LEFT_PX
@@ -145,13 +147,13 @@ def _arrow(
         lane = _LANE_PX
         anchor = "start"
     label_x = x + lane - 6 if following else 1
-    label_y = tops[at + 1] - (_LABEL_PX + _GAP_PX) // 2 + (4 if following else 0)
+    label_y = tops[index + 1] - (_LABEL_PX + _GAP_PX) // 2 + (4 if following else 0)
     touched = "".join(
         f'<rect class="touched" x="{_LEFT_PX}" y="{y}" width="{width}" height="{_LINE_PX}"/>'
         for y in rows
     )
     return (
-        f'<g class="{one.edge.kind if one.edge.kind in _MEANINGS else "other"}">'
+        f'<g class="{one.edge.kind if one.edge.kind in _EDGE_DESCRIPTIONS else "other"}">'
         f"<title>{escape(shorten(one.edge.why, 1000))}</title>{touched}"
         f'<path class="arrow" d="M{x} {begin}h{outward * lane}V{end}H{x + outward * 8}"/>'
         f'<path class="head" d="M{x} {end}l{outward * 10} -4.5v9z"/>'
@@ -160,8 +162,8 @@ def _arrow(
     )
 
 
-def _cut(line: str) -> str:
+def _elide_middle(line: str) -> str:
     """Cut the middle out of a long line; its end says which value a read missed."""
-    line = visible(line)
-    half = _LINE_MAX // 2
-    return line if len(line) <= _LINE_MAX else f"{line[: half - 1]}…{line[-half:]}"
+    line = printable(line)
+    half = _LINE_CHARS_MAX // 2
+    return line if len(line) <= _LINE_CHARS_MAX else f"{line[: half - 1]}…{line[-half:]}"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.metrics import Metric
-from hearsay.checker.raft.life import ClusterLife
+from hearsay.checker.raft.life import ClusterTimeline
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.call import Call, Txn, key_of
 from hearsay.histories.cluster.event import Note
@@ -27,7 +27,7 @@ class CheckResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Story:
+class Narrative:
     """The lines of a run's log that lead up to a violation; ``title`` says what they cover."""
 
     title: str
@@ -46,7 +46,7 @@ class ReportData:
         checks: The verdicts that it was combined from.
         cluster: The nodes' roles and terms over time, with times on the history's clock.
         logs: Lines of the nodes' logs, at least those around the violations.
-        story: What led up to the first violation of a run.
+        narrative: What led up to the first violation of a run.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
         metrics: What was measured, by name.
@@ -62,9 +62,9 @@ class ReportData:
     verdict: Verdict
     checks: tuple[CheckResult, ...]
     history: History
-    cluster: ClusterLife
+    cluster: ClusterTimeline
     logs: Excerpt = field(default_factory=Excerpt)
-    story: Story | None = None
+    narrative: Narrative | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
     metrics: Mapping[str, Metric] = field(default_factory=dict)
@@ -75,14 +75,14 @@ class ReportData:
 
 @dataclass(frozen=True, slots=True)
 class AnomalySpan:
-    """The time at which an anomaly became visible (``at``), and the interval in which it arose.
+    """The time at which an anomaly became visible (``at_ns``), and the interval in which it arose.
 
     All times are nanoseconds since the start of the run.
     """
 
-    at: int
-    began: int
-    ended: int
+    at_ns: int
+    began_ns: int
+    ended_ns: int
 
 
 def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
@@ -93,15 +93,19 @@ def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWin
 
 def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
     """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
-    named = frozenset({*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])})
-    ops = [history.op(index) for index in sorted(named) if index < len(history.ops)]
-    answers = [op.completed for op in ops if op.completed != FOREVER]
+    op_indexes = frozenset(
+        {*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])}
+    )
+    ops = [history.op(index) for index in sorted(op_indexes) if index < len(history.ops)]
+    completions = [op.completed for op in ops if op.completed != FOREVER]
     at = visible_at(anomaly, history)
     if at is None:
         return None
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
-    return AnomalySpan(at=at, began=began, ended=max([at, anomaly.until or at, *answers]))
+    return AnomalySpan(
+        at_ns=at, began_ns=began, ended_ns=max([at, anomaly.until or at, *completions])
+    )
 
 
 def keys_in(call: Call) -> tuple[str, ...]:
@@ -114,10 +118,10 @@ def keys_in(call: Call) -> tuple[str, ...]:
 def failing_keys(anomaly: Anomaly, history: History) -> list[str]:
     """Return the keys of an anomaly's cycle, else those that all its operations share, else all."""
     touched = [keys_in(history.op(it).call) for it in anomaly.evidence if it < len(history.ops)]
-    keys = list(dict.fromkeys(key for some in touched for key in some))
+    keys = list(dict.fromkeys(key for op_keys in touched for key in op_keys))
     on_edges = {edge.key for edge in anomaly.cycle}
     return (
         [key for key in keys if key and describe_key(key) in on_edges]
-        or [key for key in keys if all(key in some for some in touched)]
+        or [key for key in keys if all(key in op_keys for op_keys in touched)]
         or keys
     )

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 
 from hearsay.checker.metrics import NO_METRICS, Metric
 from hearsay.checker.raft.life import (
-    cluster_life,
+    cluster_timeline,
 )
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, Note
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, event_number
+from hearsay.histories.notation import event_number, time_formatter_for
 from hearsay.report.data import CheckResult, ReportData
 from hearsay.report.page import render
 
@@ -51,9 +51,9 @@ def render_history(
             verdict=combine(verdicts.values()),
             checks=tuple(CheckResult(*item) for item in verdicts.items()),
             history=history,
-            cluster=cluster_life(traces),
+            cluster=cluster_timeline(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),
             metrics=metrics,
-            is_timed=is_timed and clock_for(history.ops[-1:]) is not event_number,
+            is_timed=is_timed and time_formatter_for(history.ops[-1:]) is not event_number,
         )
     )

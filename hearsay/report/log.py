@@ -14,10 +14,10 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     LogAlarm,
     NodeDied,
     Note,
-    Opened,
     Settled,
     Stuck,
 )
@@ -27,10 +27,10 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.cluster.trace_text import describe_event
 from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
-from hearsay.histories.quantities import list_names, seconds
+from hearsay.histories.quantities import format_seconds, list_names
 from hearsay.judging.inspector import read_traces
 from hearsay.report.node_logs import LogLine, NodeLogs
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 from hearsay.runs.store import RunDirectory
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log", "messages")
@@ -49,22 +49,22 @@ def read_run_log(run: RunDirectory) -> list[LogLine]:
     observations = read_observations(run.observations)
     messages = read_messages(run.messages) if run.messages.exists() else ()
     merged = heapq.merge(
-        of_journal(journal.events),
-        of_processes(observations),
-        *(of_trace(node, events) for node, events in traces.items()),
+        journal_lines(journal.events),
+        process_lines(observations),
+        *(trace_lines(node, events) for node, events in traces.items()),
         NodeLogs(run.logs(), observations, record.clock_origin_ns).lines(),
-        sorted(map(of_message, messages), key=attrgetter("at")),
+        sorted(map(message_line, messages), key=attrgetter("at")),
         key=attrgetter("at"),
     )
     return list(merged)
 
 
-def of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
+def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
     calls = {event.op: event.call for event in events if isinstance(event, Invoked)}
-    kinds: dict[int, FaultBegan] = {}
+    faults: dict[int, FaultBegan] = {}
     for event in events:
         match event:
-            case Opened():
+            case JournalHeader():
                 pass
             case Invoked(op=op, process=process, call=call):
                 text = f"op {op} begins: {describe_call(call)}"
@@ -78,13 +78,13 @@ def of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                     at=event.time, source="operations", who=f"p{process}", text=text, op=op
                 )
             case FaultBegan(fault=number, kind=kind, nodes=nodes, detail=detail):
-                kinds[number] = event
+                faults[number] = event
                 text = (
                     f"fault {number} begins: {kind} {list_names(nodes)}{detail and f' ({detail})'}"
                 )
                 yield LogLine(at=event.time, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
-                began = kinds[number]
+                began = faults[number]
                 text = f"fault {number} ends: {began.kind} ({evidence})"
                 yield LogLine(at=event.time, source="faults", who=",".join(began.nodes), text=text)
             case NodeDied(node=node, status=status):
@@ -94,27 +94,29 @@ def of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 text = f"alarm: the node's log matches {pattern!r}: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case Stuck() | Settled() | Note():
-                yield LogLine(at=event.time, source="run", who="", text=event.words)
+                yield LogLine(at=event.time, source="run", who="", text=event.description)
 
 
-def of_processes(observations: Iterable[Observation]) -> Iterator[LogLine]:
-    for seen in observations:
-        if isinstance(seen, Up | Down):
-            text = "its process started" if isinstance(seen, Up) else "its process ended"
-            yield LogLine(at=seen.time, source="run", who=seen.node, text=text)
+def process_lines(observations: Iterable[Observation]) -> Iterator[LogLine]:
+    for observation in observations:
+        if isinstance(observation, Up | Down):
+            text = "its process started" if isinstance(observation, Up) else "its process ended"
+            yield LogLine(at=observation.time, source="run", who=observation.node, text=text)
 
 
-def of_message(message: RecordedMessage) -> LogLine:
-    fate = "lost" if message.arrived is None else f"arrived at {seconds(message.arrived)}"
+def message_line(message: RecordedMessage) -> LogLine:
+    delivery = (
+        "lost" if message.arrived is None else f"arrived at {format_seconds(message.arrived)}"
+    )
     return LogLine(
         at=Nanos(message.departed),
         source="messages",
         who=f"{message.source},{message.target}",
-        text=f"{message.source} to {message.target}, {fate}: {visible(message.body)}",
+        text=f"{message.source} to {message.target}, {delivery}: {printable(message.body)}",
     )
 
 
-def of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
+def trace_lines(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
     latest = Nanos(0)
     for event in events:
         # Keep the events in their order, even if their timestamps go backwards.

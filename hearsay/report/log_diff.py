@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from os.path import commonprefix
 from typing import Final
 
-from hearsay.checker.two_logs import ShownEntry, TwoLogs
+from hearsay.checker.two_logs import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
 
@@ -38,7 +38,7 @@ class LogRow:
     is_marked: bool = False
 
 
-def log_rows(logs: TwoLogs) -> Iterator[LogRow]:
+def log_diff_rows(logs: LogDiff) -> Iterator[LogRow]:
     """Yield a row for each index that either excerpt has, and mark the first difference."""
     left, right = ({e.index: e for e in log.entries} for log in (logs.left, logs.right))
     before = None
@@ -58,11 +58,11 @@ def log_rows(logs: TwoLogs) -> Iterator[LogRow]:
         )
 
 
-def log_lines(logs: TwoLogs) -> list[str]:
+def log_diff_lines(logs: LogDiff) -> list[str]:
     """Return both logs as the lines of a table, with a head."""
     table = [("index", logs.left.label, logs.right.label, "")] + [
         (row.index, str(row.left), str(row.right), f"{'<- ' if row.is_marked else ''}{row.remark}")
-        for row in log_rows(logs)
+        for row in log_diff_rows(logs)
     ]
     widths = [max(len(row[column]) for row in table) for column in range(3)]
     return [
@@ -71,19 +71,19 @@ def log_lines(logs: TwoLogs) -> list[str]:
     ]
 
 
-def _cell(entry: ShownEntry | None, beside: ShownEntry | None, *, is_marked: bool) -> LogCell:
+def _cell(entry: ExcerptEntry | None, other: ExcerptEntry | None, *, is_marked: bool) -> LogCell:
     if entry is None:
         return LogCell("no entry", is_absent=True) if is_marked else LogCell()
     digest, start = entry.digest, 0
-    if beside is not None and beside.digest != digest:
+    if other is not None and other.digest != digest:
         # Digests that begin alike must not look equal once they are cut.
-        shared = len(commonprefix((digest, beside.digest)))  # noqa: RUF071  These are no paths.
+        shared = len(commonprefix((digest, other.digest)))  # noqa: RUF071  These are no paths.
         start = shared - _DIGEST_MAX // 2 if shared >= _DIGEST_MAX else 0
     end = start + _DIGEST_MAX
     return LogCell(f"term {entry.term}", f"{'…' if start else ''}{digest[start:end]}")
 
 
-def _compare(one: ShownEntry | None, other: ShownEntry | None) -> str:
+def _compare(one: ExcerptEntry | None, other: ExcerptEntry | None) -> str:
     if one is None or other is None:
         return ""
     return "same" if one == other else "different"

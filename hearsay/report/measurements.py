@@ -48,23 +48,25 @@ def summary_rows(stats: Stats, columns: Columns) -> tuple[FunctionRow, ...]:
         FunctionRow(name, counts, stats.latency.get(name))
         for name, counts in stats.by_function.items()
     ]
-    found = _quantiles(_latency(columns)[_acknowledged(columns)])
-    every = (
-        None if found is None else Latency(p50=found[0], p95=found[1], p99=found[2], max=found[3])
+    quantiles = _quantiles(_latency_ns(columns)[_ok_mask(columns)])
+    overall = (
+        None
+        if quantiles is None
+        else Latency(p50=quantiles[0], p95=quantiles[1], p99=quantiles[2], max=quantiles[3])
     )
-    return (*rows, FunctionRow("all", stats.counts, every))
+    return (*rows, FunctionRow("all", stats.counts, overall))
 
 
-def _acknowledged(columns: Columns) -> Bools:
+def _ok_mask(columns: Columns) -> Bools:
     return np.asarray(columns.outcome == OK)
 
 
-def _latency(columns: Columns) -> Int64s:
+def _latency_ns(columns: Columns) -> Int64s:
     """Return the latency of each operation, in nanoseconds; meaningless if indeterminate."""
     return columns.completed - columns.invoked
 
 
-def _last_seen(columns: Columns) -> Int64s:
+def _end_times_ns(columns: Columns) -> Int64s:
     """Return when each operation ended, or when it was invoked if it is indeterminate."""
     known = columns.outcome != INDETERMINATE
     return np.where(known, columns.completed, columns.invoked)
@@ -74,21 +76,21 @@ def _quantiles(latency: Int64s) -> tuple[Nanos, ...] | None:
     """Return the ``QUANTILES`` of the latencies, without interpolating between measured values."""
     if len(latency) == 0:
         return None
-    found = np.quantile(latency, QUANTILES, method="higher")
-    return tuple(Nanos(int(value)) for value in found)
+    quantiles = np.quantile(latency, QUANTILES, method="higher")
+    return tuple(Nanos(int(value)) for value in quantiles)
 
 
-def bucket_width(span_ns: int, ops: int) -> int:
+def bucket_width_ns(span_ns: int, ops: int) -> int:
     """Choose the width of a chart's time buckets, given the run's length and its number of ops.
 
     The width is in nanoseconds, and is 1, 2 or 5 times a power of ten.
     """
     buckets = min(max(ops // OPS_PER_BUCKET, BUCKETS_MIN), BUCKETS_MAX)
-    wanted = max(1, -(-span_ns // buckets))
+    min_width_ns = max(1, -(-span_ns // buckets))
     power = 1
-    while power * 10 <= wanted:
+    while power * 10 <= min_width_ns:
         power *= 10
-    return next(power * step for step in (1, 2, 5, 10) if power * step >= wanted)
+    return next(power * step for step in (1, 2, 5, 10) if power * step >= min_width_ns)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,44 +113,47 @@ class Series:
     quantiles_ns: tuple[tuple[int | None, ...], ...]
 
 
-def series_by_function(columns: Columns, began: int, ended: int) -> dict[str, Series]:
+def series_by_function(columns: Columns, began_ns: int, ended_ns: int) -> dict[str, Series]:
     """Return a ``Series`` for each function that was called, all with the same time buckets."""
-    width = bucket_width(ended - began, len(columns.index))
+    width_ns = bucket_width_ns(ended_ns - began_ns, len(columns.index))
     return {
-        name: series_of(columns.only(np.flatnonzero(chosen)), began, ended, width)
-        for name, chosen in columns.by_function().items()
+        name: series_of(columns.take(np.flatnonzero(mask)), began_ns, ended_ns, width_ns)
+        for name, mask in columns.by_function().items()
     }
 
 
-def series_of(columns: Columns, began: int, ended: int, width: int | None = None) -> Series:
-    """Return rates and latencies from ``began`` to ``ended``, in buckets of ``width`` ns.
+def series_of(
+    columns: Columns, began_ns: int, ended_ns: int, width_ns: int | None = None
+) -> Series:
+    """Return rates and latencies from ``began_ns`` to ``ended_ns``, in buckets of ``width_ns`` ns.
 
-    Without ``width``, ``bucket_width`` chooses one that suits the run.
+    Without ``width_ns``, ``bucket_width_ns`` chooses one that suits the run.
     """
-    span_ns = ended - began
-    width = width or bucket_width(span_ns, len(columns.index))
-    count = max(1, -(-span_ns // width))
-    bucket = np.clip((_last_seen(columns) - began) // width, 0, count - 1)
-    covered = np.full(count, width, dtype=np.int64)
-    covered[-1] = max(span_ns - (count - 1) * width, width // 2, 1)
+    span_ns = ended_ns - began_ns
+    width_ns = width_ns or bucket_width_ns(span_ns, len(columns.index))
+    count = max(1, -(-span_ns // width_ns))
+    bucket = np.clip((_end_times_ns(columns) - began_ns) // width_ns, 0, count - 1)
+    covered_ns = np.full(count, width_ns, dtype=np.int64)
+    covered_ns[-1] = max(span_ns - (count - 1) * width_ns, width_ns // 2, 1)
     rates = tuple(
         tuple(
             (
-                np.bincount(bucket[columns.outcome == code], minlength=count) * (SECOND / covered)
+                np.bincount(bucket[columns.outcome == code], minlength=count)
+                * (SECOND / covered_ns)
             ).tolist()
         )
         for code in (OK, FAILED, INDETERMINATE)
     )
-    chosen = _acknowledged(columns)
-    order = np.argsort(bucket[chosen], kind="stable")
-    latency = _latency(columns)[chosen][order]
-    edges = np.searchsorted(bucket[chosen][order], np.arange(count + 1))
-    found = [_quantiles(latency[edges[at] : edges[at + 1]]) for at in range(count)]
+    mask = _ok_mask(columns)
+    order = np.argsort(bucket[mask], kind="stable")
+    latency = _latency_ns(columns)[mask][order]
+    edges = np.searchsorted(bucket[mask][order], np.arange(count + 1))
+    quantiles = [_quantiles(latency[edges[index] : edges[index + 1]]) for index in range(count)]
     return Series(
-        width_ns=width,
+        width_ns=width_ns,
         rates=rates,
         quantiles_ns=tuple(
-            tuple(None if row is None else row[rank] for row in found)
+            tuple(None if row is None else row[rank] for row in quantiles)
             for rank in range(len(QUANTILES))
         ),
     )
@@ -165,19 +170,19 @@ class FaultEffect:
     ok_per_second: float
 
 
-def effect_of(fault: FaultWindow, columns: Columns, span_ns: int) -> FaultEffect:
+def effect_of(fault: FaultWindow, columns: Columns, run_end_ns: int) -> FaultEffect:
     """Measure the outcomes and latencies of the operations that overlap ``fault`` in time.
 
     An indeterminate operation counts only if it was invoked during the fault.  Otherwise it would
     overlap every later fault as well.
     """
-    ended = min(fault.ended, span_ns)
-    seen = _last_seen(columns)
-    overlaps = (columns.invoked <= ended) & (seen >= fault.began)
+    ended_ns = min(fault.ended, run_end_ns)
+    ends_ns = _end_times_ns(columns)
+    overlaps = (columns.invoked <= ended_ns) & (ends_ns >= fault.began)
     counts = np.bincount(columns.outcome[overlaps], minlength=len(OUTCOMES))
-    latency = _latency(columns)[overlaps & _acknowledged(columns)]
-    inside = _acknowledged(columns) & (seen >= fault.began) & (seen <= ended)
-    seconds = max(1, ended - fault.began) / SECOND
+    latency = _latency_ns(columns)[overlaps & _ok_mask(columns)]
+    inside = _ok_mask(columns) & (ends_ns >= fault.began) & (ends_ns <= ended_ns)
+    seconds = max(1, ended_ns - fault.began) / SECOND
     return FaultEffect(
         ok=int(counts[OK]),
         failed=int(counts[FAILED]),

@@ -17,7 +17,7 @@ from typing import Final
 from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.cluster.observation import LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
-from hearsay.report.wording import visible
+from hearsay.report.wording import printable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +48,7 @@ NEAR_LINES_MAX: Final = 500
 """An excerpt has at most this many lines of each node for each kind of moment."""
 
 _PORT: Final = re.compile(r"(?i)(?:[\w\]]:|port\W{1,3})(\d{4,5})\b")
-_TERMINAL_CODE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|\(B)")
+_ANSI_ESCAPE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|\(B)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,7 +75,7 @@ class Excerpt:
 
 
 @dataclass(frozen=True, slots=True)
-class _Piece:
+class _Chunk:
     """The bytes from ``begin`` to ``end``, which a log had gained at time ``at``."""
 
     at: Nanos
@@ -100,19 +100,21 @@ class NodeLogs:
         self._sizes = [each for each in observations if isinstance(each, LogSize)]
         self._peers = {str(it.port): it.node for it in observations if isinstance(it, ProxyPort)}
 
-    def lines(self, begin: int = -FOREVER, end: int = FOREVER) -> list[LogLine]:
+    def lines(self, begin_ns: int = -FOREVER, end_ns: int = FOREVER) -> list[LogLine]:
         """Return the lines that arrived in this interval and are not blank, in order of time.
 
         Those without a time come last.
         """
         found: list[NodeLine] = []
         for node in self._files:
-            found += self._read(node, (it for it in self._pieces(node) if begin <= it.at <= end))
+            found += self._read(
+                node, (it for it in self._chunks(node) if begin_ns <= it.at <= end_ns)
+            )
         return [
             LogLine(at=it.at, source="log", who=it.node, text=it.text) for it in _in_order(found)
         ]
 
-    def around(self, *kinds: Sequence[int]) -> Excerpt:
+    def around(self, *time_groups: Sequence[int]) -> Excerpt:
         """Return, for each list of moments, the dated lines of each node that are nearest to them.
 
         Only these lines are read, so a log may have any size.
@@ -120,48 +122,48 @@ class NodeLogs:
         chosen: dict[tuple[str, int], NodeLine] = {}
         is_whole = True
         for node in self._files:
-            pieces = self._pieces(node)
-            for moments in filter(None, map(sorted, kinds)):
-                lines = self._read(node, _nearest_first(pieces, moments))
+            chunks = self._chunks(node)
+            for times_ns in filter(None, map(sorted, time_groups)):
+                lines = self._read(node, _nearest_first(chunks, times_ns))
                 new = (line for line in lines if (node, line.offset) not in chosen)
                 chosen |= {(node, line.offset): line for line in islice(new, NEAR_LINES_MAX)}
-            lines = self._read(node, pieces)
+            lines = self._read(node, chunks)
             is_whole &= all((node, line.offset) in chosen for line in lines)
-        dated = _in_order(line for line in chosen.values() if line.at != FOREVER)
-        return Excerpt(dated, is_whole and len(dated) == len(chosen))
+        timestamped = _in_order(line for line in chosen.values() if line.at != FOREVER)
+        return Excerpt(timestamped, is_whole and len(timestamped) == len(chosen))
 
-    def _pieces(self, node: str) -> list[_Piece]:
-        pieces: list[_Piece] = []
+    def _chunks(self, node: str) -> list[_Chunk]:
+        chunks: list[_Chunk] = []
         end = 0
-        for seen in (each for each in self._sizes if each.node == node):
-            if seen.size < end:  # Somebody has begun the file anew.
-                pieces = []
+        for observation in (each for each in self._sizes if each.node == node):
+            if observation.size < end:  # Somebody has begun the file anew.
+                chunks = []
                 end = 0
-            pieces.append(_Piece(seen.time, end, seen.size))
-            end = seen.size
-        return [*pieces, _Piece(FOREVER, end, FOREVER)]
+            chunks.append(_Chunk(observation.time, end, observation.size))
+            end = observation.size
+        return [*chunks, _Chunk(FOREVER, end, FOREVER)]
 
-    def _read(self, node: str, pieces: Iterable[_Piece]) -> Iterator[NodeLine]:
+    def _read(self, node: str, chunks: Iterable[_Chunk]) -> Iterator[NodeLine]:
         with (
             suppress(OSError, ValueError),  # An empty file cannot be mapped.
             self._files[node].open("rb") as file,
             mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data,
         ):
-            for piece in pieces:
-                for begin, end in _lines_begun_in(data, piece):
+            for chunk in chunks:
+                for begin, end in _line_ranges(data, chunk):
                     text = _decode(data[begin : min(end, begin + LINE_BYTES_MAX)])
-                    at, text = self._of_builtin_node(piece.at, text) or (piece.at, text)
+                    at, text = self._parse_json_line(chunk.at, text) or (chunk.at, text)
                     if end - begin > LINE_BYTES_MAX:
                         text += f"… ({end - begin:,} bytes)"
                     if text:
-                        text = visible(_PORT.sub(self._with_peer, text))
+                        text = printable(_PORT.sub(self._annotate_port, text))
                         yield NodeLine(at=at, node=node, offset=begin, text=text)
 
-    def _with_peer(self, port: re.Match[str]) -> str:
+    def _annotate_port(self, port: re.Match[str]) -> str:
         peer = self._peers.get(port[1])
         return port[0] if peer is None else f"{port[0]}[{peer}]"
 
-    def _of_builtin_node(self, arrived: Nanos, text: str) -> tuple[Nanos, str] | None:
+    def _parse_json_line(self, arrived: Nanos, text: str) -> tuple[Nanos, str] | None:
         """Return the exact time and the words of a line in the built-in cluster's format."""
         try:
             fields = json.loads(text) if text.startswith('{"time"') else None
@@ -170,11 +172,13 @@ class NodeLogs:
         match fields:
             case {"time": float(), "at": int(at), "level": level, "message": message, **more}:
                 more.pop("logger", None)
-                said = " ".join(f"{name}={it}" for name, it in more.items() if it is not None)
+                extras = " ".join(f"{name}={it}" for name, it in more.items() if it is not None)
                 at -= self._origin_ns
-                is_right = arrived == FOREVER or 0 <= arrived - at < SECOND  # Clocks may be faulty.
-                words = f"{level}: {message}" + (f" ({said})" if said else "")
-                return Nanos(at) if is_right else arrived, words
+                is_plausible = (
+                    arrived == FOREVER or 0 <= arrived - at < SECOND
+                )  # Clocks may be faulty.
+                formatted = f"{level}: {message}" + (f" ({extras})" if extras else "")
+                return Nanos(at) if is_plausible else arrived, formatted
             case _:
                 return None
 
@@ -183,18 +187,18 @@ def _in_order(lines: Iterable[NodeLine]) -> list[NodeLine]:
     return sorted(lines, key=attrgetter("at", "node", "offset"))
 
 
-def _nearest_first(pieces: Sequence[_Piece], moments: Sequence[int]) -> list[_Piece]:
-    def distance(piece: _Piece) -> int:
-        place = bisect_left(moments, piece.at)
-        return min(abs(piece.at - moment) for moment in moments[max(0, place - 1) : place + 1])
+def _nearest_first(chunks: Sequence[_Chunk], times_ns: Sequence[int]) -> list[_Chunk]:
+    def distance(chunk: _Chunk) -> int:
+        index = bisect_left(times_ns, chunk.at)
+        return min(abs(chunk.at - time_ns) for time_ns in times_ns[max(0, index - 1) : index + 1])
 
-    return sorted(pieces, key=distance)
+    return sorted(chunks, key=distance)
 
 
-def _lines_begun_in(data: mmap.mmap, piece: _Piece) -> Iterator[tuple[int, int]]:
+def _line_ranges(data: mmap.mmap, chunk: _Chunk) -> Iterator[tuple[int, int]]:
     """Yield the offsets of the first byte of each line, and of the byte after its last."""
-    limit = min(piece.end, len(data))
-    begin = piece.begin and (data.find(b"\n", piece.begin - 1, limit) + 1 or limit)
+    limit = min(chunk.end, len(data))
+    begin = chunk.begin and (data.find(b"\n", chunk.begin - 1, limit) + 1 or limit)
     while begin < limit:
         end = data.find(b"\n", begin)
         end = len(data) if end < 0 else end
@@ -205,4 +209,4 @@ def _lines_begun_in(data: mmap.mmap, piece: _Piece) -> Iterator[tuple[int, int]]
 def _decode(line: bytes) -> str:
     # Without its zero bytes, plain text in UTF-16 is readable too.
     text = line.replace(b"\0", b"").decode("utf-8", "backslashreplace")
-    return _TERMINAL_CODE.sub("", text).expandtabs().rstrip()
+    return _ANSI_ESCAPE.sub("", text).expandtabs().rstrip()

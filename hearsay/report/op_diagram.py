@@ -15,10 +15,10 @@ from typing import Final
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.report.wording import (
-    abridger,
     describe_answer,
     describe_call,
     describe_interval,
+    value_formatter,
 )
 
 OPS_MAX: Final = 40
@@ -78,7 +78,7 @@ class Drawing:
     left_out: int
 
 
-def offending_index(ops: Sequence[Op]) -> int | None:
+def culprit_index(ops: Sequence[Op]) -> int | None:
     """Return the index of the op with the impossible answer; ``None`` if no op completed.
 
     ``ops`` must be a minimal non-linearizable set. The culprit is then the last op to complete:
@@ -90,7 +90,7 @@ def offending_index(ops: Sequence[Op]) -> int | None:
     return max(completed, key=lambda op: (op.completed, op.index)).index
 
 
-def draw(
+def layout_ops(
     history: History,
     evidence: Sequence[int],
     culprit: int | None = None,
@@ -115,23 +115,23 @@ def draw(
     processes = list(dict.fromkeys(op.process for op in ops))
     row_of = {process: row for row, process in enumerate(processes)}
     captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
-    answers = [describe_answer(op.call, op.outcome, abridger(op, elements)) for op in ops]
-    place, right = _places(ops, list(map(_width_of, ops, answers, captions)))
-    offending = culprit if culprit in {op.index for op in ops} else offending_index(ops)
+    answers = [describe_answer(op.call, op.outcome, value_formatter(op, elements)) for op in ops]
+    x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)))
+    offending = culprit if culprit in {op.index for op in ops} else culprit_index(ops)
     bars = tuple(
         _bar(
             op,
             answer,
             caption,
             row=row_of[op.process],
-            place=place,
+            x_at=x_at,
             right=right,
             offending=offending,
         )
         for op, answer, caption in zip(ops, answers, captions, strict=True)
     )
     guides = next(
-        ((place[op.invoked], place[op.completed]) for op in ops if op.index == offending), ()
+        ((x_at[op.invoked], x_at[op.completed]) for op in ops if op.index == offending), ()
     )
     return Drawing(
         width=right + PADDING_PX,
@@ -146,33 +146,33 @@ def draw(
     )
 
 
-def _places(ops: Sequence[Op], widths: Sequence[float]) -> tuple[Mapping[int, float], float]:
+def _x_positions(ops: Sequence[Op], widths: Sequence[float]) -> tuple[Mapping[int, float], float]:
     """Return the x position of each invocation and completion time, and the drawing's right edge.
 
     The positions are as close together as the least ``widths`` of the bars allow.
     """
     instants = sorted({t for op in ops for t in (op.invoked, op.completed) if t != FOREVER})
-    place: dict[int, float] = {}
+    x_at: dict[int, float] = {}
     x = GUTTER_PX
     for instant in instants:
         needed = [
-            place.get(op.invoked, x) + width
+            x_at.get(op.invoked, x) + width
             for op, width in zip(ops, widths, strict=True)
             if op.completed == instant
         ]
         x = max([x, *needed])
-        place[instant] = x
+        x_at[instant] = x
         x += STEP_PX
     open_ends = [
-        place[op.invoked] + width + OPEN_END_PX
+        x_at[op.invoked] + width + OPEN_END_PX
         for op, width in zip(ops, widths, strict=True)
         if op.completed == FOREVER
     ]
-    return place, max([x, WIDTH_MIN_PX, *open_ends])
+    return x_at, max([x, WIDTH_MIN_PX, *open_ends])
 
 
 def _width_of(op: Op, answer: str, caption: str) -> float:
-    label = max(len(_cut(describe_call(op.call))), len(_cut(answer)))
+    label = max(len(_truncate(describe_call(op.call))), len(_truncate(answer)))
     return max(label * CHAR_PX + 2 * PADDING_PX, len(caption) * CAPTION_CHAR_PX)
 
 
@@ -182,21 +182,21 @@ def _bar(
     caption: str,
     *,
     row: int,
-    place: Mapping[int, float],
+    x_at: Mapping[int, float],
     right: float,
     offending: int | None,
 ) -> Bar:
     is_open = op.completed == FOREVER
-    x = place[op.invoked]
-    end = right if is_open else place[op.completed]
+    x = x_at[op.invoked]
+    end = right if is_open else x_at[op.completed]
     call = describe_call(op.call)
     return Bar(
         x=x,
         y=TOP_PX + ROW_PX * row,
         width=end - x,
         process=op.process,
-        call=_cut(call),
-        answer=_cut(answer),
+        call=_truncate(call),
+        answer=_truncate(answer),
         caption=caption,
         full=f"{call} {answer}",
         css="offending" if op.index == offending else "open" if is_open else "",
@@ -204,5 +204,5 @@ def _bar(
     )
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     return text if len(text) <= LABEL_MAX else text[: LABEL_MAX - 1] + "…"

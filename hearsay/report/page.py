@@ -18,27 +18,27 @@ from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
-from hearsay.histories.quantities import format_count, seconds
+from hearsay.histories.quantities import format_count, format_seconds
 from hearsay.report.cycles import draw_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
-from hearsay.report.log_diff import log_rows
+from hearsay.report.log_diff import log_diff_rows
 from hearsay.report.measurements import FaultEffect, effect_of, summary_rows
-from hearsay.report.op_diagram import Drawing, draw
+from hearsay.report.op_diagram import Drawing, layout_ops
 from hearsay.report.payload import (
     evidence_of,
     payload_of,
-    run_span,
+    run_span_ns,
     sample_of,
     to_script_json,
 )
-from hearsay.report.templating import environment, static
+from hearsay.report.templating import jinja_environment, read_static
 from hearsay.report.text import describe_scope
 from hearsay.report.wording import (
     as_sentence,
-    elements_at_issue,
-    visible,
+    printable,
+    relevant_elements,
 )
-from hearsay.runs.verdict_file import word
+from hearsay.runs.verdict_file import verdict_name
 
 SCRIPT: Final = "report.js"
 STYLES: Final = ("uPlot.min.css", "report.css")
@@ -48,7 +48,7 @@ ANOMALIES_MAX: Final = 50
 
 DETAIL_LINES_MAX: Final = 60
 
-DRAWING_WIDTH_MAX: Final = 720
+DRAWING_WIDTH_MAX_PX: Final = 720
 """The widest drawing of operations, in pixels, that fits beside the drawing of the nodes.
 
 If the drawing is wider, the operations are listed instead.
@@ -72,8 +72,8 @@ def render(report: ReportData) -> str:
     except Exception as error:
         # Catch everything: not even a bug in a report may cost the verdict of a run.
         raise ReportError(
-            f"the report of {visible(report.run_name)} could not be made: "
-            f"{type(error).__name__}: {visible(str(error))}"
+            f"the report of {printable(report.run_name)} could not be made: "
+            f"{type(error).__name__}: {printable(str(error))}"
         ) from error
 
 
@@ -116,8 +116,8 @@ class UnavailableView:
 
 def _render(report: ReportData) -> str:
     columns = report.history.columns()
-    begin, end = run_span(report)
-    measured = stats(report.history)
+    begin, end = run_span_ns(report)
+    statistics = stats(report.history)
     faults = tuple(
         FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
         for number, fault in number_faults(report.history.faults)
@@ -131,39 +131,40 @@ def _render(report: ReportData) -> str:
         .get_template("report.html")
         .render(
             report=report,
-            tone=word(report.verdict),
+            tone=verdict_name(report.verdict),
             headline=headline(report, anomalies),
             anomalies=anomalies,
             detail_lines_max=DETAIL_LINES_MAX,
-            drawing_width_max=DRAWING_WIDTH_MAX,
+            drawing_width_max=DRAWING_WIDTH_MAX_PX,
             configuration={str(name): str(value) for name, value in report.configuration.items()},
-            rows=summary_rows(measured, columns),
+            rows=summary_rows(statistics, columns),
             faults=faults,
             # A leader that was deposed before the first call is not on the timeline.
             leaders=sum(
-                led.from_at <= end and begin <= led.until_at for led in report.cluster.leaderships
+                led.since_ns <= end and begin <= led.until_ns for led in report.cluster.leaderships
             ),
             unavailable=tuple(
-                UnavailableView(window, _during(window, faults)) for window in measured.unavailable
+                UnavailableView(window, _faults_during(window, faults))
+                for window in statistics.unavailable
             ),
             unavailable_after=UNAVAILABLE_AFTER,
             notes=report.notes[:NOTES_MAX],
-            moment=seconds if report.is_timed else event_number,
+            moment=format_seconds if report.is_timed else event_number,
             begin=begin,
             end=end,
             script=script,
             script_hash=_script_hash(),
             licence=_static("LICENSE"),
             styles="\n".join(_static(name) for name in STYLES),
-            remark=sample.remark,
+            remark=sample.note,
             payload=to_script_json(
-                payload_of(report, shown, columns, sample, measured.unavailable)
+                payload_of(report, shown, columns, sample, statistics.unavailable)
             ),
         )
     )
 
 
-def runs_only_our_script(page: Path) -> bool:
+def has_trusted_csp(page: Path) -> bool:
     """Return whether a stored page begins with our policy, which lets no other script run."""
     if page.is_symlink() or not page.is_file():
         return False
@@ -183,11 +184,11 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
         case Valid(note=note) if [check.name for check in report.checks] == ["raft"]:
             return f"Nothing wrong was found in {note}."
         case Valid():
-            tested = format_count(len(report.history.ops), "operation")
-            suffered = format_count(len(report.history.effective_faults), "fault")
-            return f"Nothing wrong was found in {tested} under {suffered}."
+            ops = format_count(len(report.history.ops), "operation")
+            faults = format_count(len(report.history.effective_faults), "fault")
+            return f"Nothing wrong was found in {ops} under {faults}."
         case Invalid(loss=loss):
-            first = as_sentence(headline_of(anomalies[0].anomaly).said)
+            first = as_sentence(headline_of(anomalies[0].anomaly).summary)
             return f"{loss}. {first}" if loss else first
         case Inconclusive(cause=cause, detail=detail):
             return as_sentence(f"{cause.value}: {detail}")
@@ -195,7 +196,7 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
             assert_never(report.verdict)
 
 
-def verdict_remark(verdict: Verdict) -> str:
+def verdict_note(verdict: Verdict) -> str:
     """Return the text that the report's table of checks shows beside ``verdict``."""
     match verdict:
         case Valid(note=note):
@@ -216,12 +217,12 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
     if not isinstance(report.verdict, Invalid):
         return ()
     history = report.history
-    moments = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
-    moments.sort(key=lambda each: NEVER if each[0] is None else each[0].at)
+    spans = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
+    spans.sort(key=lambda each: NEVER if each[0] is None else each[0].at_ns)
     seen = set[str]()
     firsts = list[tuple[AnomalySpan | None, Anomaly]]()
     others = list[tuple[AnomalySpan | None, Anomaly]]()
-    for each in moments:
+    for each in spans:
         (others if each[1].kind in seen else firsts).append(each)
         seen.add(each[1].kind)
     return tuple(
@@ -229,7 +230,7 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             number=number,
             anomaly=anomaly,
             is_first=number < len(firsts),
-            checker=_finder_of(anomaly, report),
+            checker=_checker_of(anomaly, report),
             rule=anomaly.rule or rule_broken_by(anomaly.kind),
             span=span,
             drawing=None if anomaly.cycle else _drawing(anomaly, report),
@@ -241,20 +242,20 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
 
 def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
     history = report.history
-    elements = elements_at_issue(anomaly, report.history)
-    return draw(
+    elements = relevant_elements(anomaly, report.history)
+    return layout_ops(
         history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
     )
 
 
-def _finder_of(anomaly: Anomaly, report: ReportData) -> str:
+def _checker_of(anomaly: Anomaly, report: ReportData) -> str:
     for check in report.checks:
         if isinstance(check.verdict, Invalid) and anomaly in check.verdict.anomalies:
             return check.name
     return ""
 
 
-def _during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
+def _faults_during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
     return tuple(
         view
         for view in faults
@@ -263,17 +264,17 @@ def _during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView,
 
 
 def _static(name: str) -> str:
-    return static("hearsay.report", name)
+    return read_static("hearsay.report", name)
 
 
 @cache
 def _environment() -> Environment:
-    return environment(
+    return jinja_environment(
         "hearsay.report",
-        tone=word,
-        remark=verdict_remark,
+        tone=verdict_name,
+        remark=verdict_note,
         scope=describe_scope,
         sentence=as_sentence,
         headline=headline_of,
-        log_rows=log_rows,
+        log_rows=log_diff_rows,
     )

@@ -14,20 +14,20 @@ import numpy as np
 
 from hearsay.base.names import MS
 from hearsay.checker.anomalies import name_of_kind
-from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
+from hearsay.checker.raft.life import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.columns import Columns, outcome_number
+from hearsay.histories.columns import Columns, outcome_code
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import by_number
-from hearsay.judging.messages import CLIENTS, KINDS, Messages
+from hearsay.histories.quantities import natural_key
+from hearsay.judging.messages import CLIENTS, MESSAGE_KINDS, Messages
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.kinds import FAULT_KINDS
-from hearsay.nemesis.partition import describe_silence
+from hearsay.nemesis.partition import describe_partition
 from hearsay.report.cycles import names_in_cycle
 from hearsay.report.data import (
     AnomalySpan,
@@ -41,11 +41,11 @@ from hearsay.report.measurements import OK, Series, series_by_function, series_o
 from hearsay.report.node_logs import Excerpt
 from hearsay.report.varint import pack
 from hearsay.report.wording import (
-    abridger,
     describe_answer,
     describe_call,
-    elements_at_issue,
+    relevant_elements,
     shorten,
+    value_formatter,
 )
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
@@ -90,10 +90,10 @@ def evidence_of(verdict: Verdict) -> frozenset[int]:
     return frozenset(index for anomaly in verdict.anomalies for index in anomaly.evidence)
 
 
-_LEAD: Final = 100 * MS
+_LEAD_IN_NS: Final = 100 * MS
 
 
-def run_span(data: ReportData) -> tuple[int, int]:
+def run_span_ns(data: ReportData) -> tuple[int, int]:
     """Return the start and end of the time span that the report shows, in nanoseconds.
 
     The span starts with the first call or fault, or shortly before a node broke an invariant if
@@ -103,31 +103,34 @@ def run_span(data: ReportData) -> tuple[int, int]:
     drawn.
     """
     history = data.history
-    seen = chain(
+    end_times = chain(
         (op.invoked if op.completed == FOREVER else op.completed for op in history.ops),
         (fault.ended for fault in history.faults),
         (note.time for note in data.notes),
     )
     times = chain(
-        (lead.until_at for lead in data.cluster.leaderships if lead.until_at != FOREVER),
+        (lead.until_ns for lead in data.cluster.leaderships if lead.until_ns != FOREVER),
         (boot.at for boot in data.cluster.boots),
     )
-    begun = (each.invoked for each in history.ops[:1]), (fault.began for fault in history.faults)
-    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
-    broken = (
-        max(0, each.at - _LEAD) for each in found if each.at is not None and not each.evidence
+    start_times = (
+        (each.invoked for each in history.ops[:1]),
+        (fault.began for fault in history.faults),
     )
-    first = min([min(chain(*begun), default=0), *broken])
-    last = max(seen, default=0) or max(times, default=0)
+    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
+    violations = (
+        max(0, each.at - _LEAD_IN_NS) for each in found if each.at is not None and not each.evidence
+    )
+    first = min([min(chain(*start_times), default=0), *violations])
+    last = max(end_times, default=0) or max(times, default=0)
     return first, max(last, first + (MS if data.is_timed else 1))
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The operations to draw; ``remark`` explains the sampling, or is ``None`` if all are drawn."""
+    """The operations to draw; ``note`` explains the sampling, or is ``None`` if all are drawn."""
 
     ops: tuple[Op, ...]
-    remark: str | None
+    note: str | None
 
 
 def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> Sample:
@@ -141,23 +144,23 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
     if count <= TIMELINE_OPS_MAX:
         return Sample(tuple(history.ops), None)
     chosen = np.isin(columns.index, np.fromiter(evidence, np.int64, len(evidence)))
-    odd = columns.outcome != OK
-    keeps_odd = int(odd.sum()) <= TIMELINE_OPS_MAX // 2
-    if keeps_odd:
-        chosen |= odd
+    not_ok = columns.outcome != OK
+    keeps_not_ok = int(not_ok.sum()) <= TIMELINE_OPS_MAX // 2
+    if keeps_not_ok:
+        chosen |= not_ok
     rest = np.flatnonzero(~chosen)
     stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
     chosen[rest[::stride]] = True
     kept = np.flatnonzero(chosen).tolist()
     exceptions = ["the evidence"] if evidence else []
-    if keeps_odd:
+    if keeps_not_ok:
         exceptions.append("every operation that was not acknowledged")
-    remark = (
+    note = (
         f"Shows {len(kept):,} of {count:,} operations: "
         + "".join(f"{exception}, " for exception in exceptions)
         + f"and one in {stride:,} of the rest. Rates, quantiles and counts use all operations."
     )
-    return Sample(tuple(history.ops[position] for position in kept), remark)
+    return Sample(tuple(history.ops[position] for position in kept), note)
 
 
 def clients_of(ops: Sequence[Op]) -> list[int]:
@@ -195,17 +198,17 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     return [client_of[op.process] for op in ops]
 
 
-class TextTable:
+class StringTable:
     """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
 
     def __init__(self, known: Sequence[str] = ()) -> None:
-        self._numbers = {text: number for number, text in enumerate(known)}
+        self._indexes = {text: number for number, text in enumerate(known)}
 
-    def number(self, text: str) -> int:
-        return self._numbers.setdefault(text, len(self._numbers))
+    def intern(self, text: str) -> int:
+        return self._indexes.setdefault(text, len(self._indexes))
 
     def as_list(self) -> list[str]:
-        return list(self._numbers)
+        return list(self._indexes)
 
 
 def _packed(values: Iterable[int]) -> str:
@@ -223,40 +226,42 @@ def ops_payload(
     ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
     hold indices into lists that the result also contains:
 
-    - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
+    - ``call``, ``answer`` and ``route_index`` (the nodes that were asked) index ``texts``.
     - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
     - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
     """
     ops = sample.ops
-    made_by = clients_of(ops)
-    lanes = {client: lane for lane, client in enumerate(sorted(set(made_by)))}
-    texts, keys, fs = TextTable(), TextTable(), TextTable()
+    op_clients = clients_of(ops)
+    lanes = {client: lane for lane, client in enumerate(sorted(set(op_clients)))}
+    texts, keys, fs = StringTable(), StringTable(), StringTable()
     keysets: dict[tuple[int, ...], int] = {}
 
     def keyset(call: Call) -> int:
-        numbers = tuple(keys.number(shorten(key)) for key in keys_in(call))
+        numbers = tuple(keys.intern(shorten(key)) for key in keys_in(call))
         return keysets.setdefault(numbers, len(keysets))
 
     def answer(op: Op) -> int:
-        describe = abridger(op, elements[op.index]) if op.index in elements else describe_value
-        return texts.number(describe_answer(op.call, op.outcome, describe))
+        describe = (
+            value_formatter(op, elements[op.index]) if op.index in elements else describe_value
+        )
+        return texts.intern(describe_answer(op.call, op.outcome, describe))
 
-    def trail(op: Op) -> int:
-        said = routes.get(op.index)
-        return UNKNOWN if said is None else texts.number(shorten(said))
+    def route_index(op: Op) -> int:
+        route = routes.get(op.index)
+        return UNKNOWN if route is None else texts.intern(shorten(route))
 
     columns: dict[str, Iterable[int]] = {
         "index": (op.index for op in ops),
         "process": (int(op.process) for op in ops),
-        "lane": (lanes[client] for client in made_by),
+        "lane": (lanes[client] for client in op_clients),
         "invoked": (op.invoked for op in ops),
         "took": (UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in ops),
-        "outcome": (outcome_number(op.outcome) for op in ops),
-        "f": (fs.number(function_of(op.call)) for op in ops),
+        "outcome": (outcome_code(op.outcome) for op in ops),
+        "f": (fs.intern(function_of(op.call)) for op in ops),
         "keyset": (keyset(op.call) for op in ops),
-        "call": (texts.number(describe_call(op.call)) for op in ops),
+        "call": (texts.intern(describe_call(op.call)) for op in ops),
         "answer": (answer(op) for op in ops),
-        "trail": (trail(op) for op in ops),
+        "trail": (route_index(op) for op in ops),
     }
     return {
         "count": len(ops),
@@ -271,7 +276,7 @@ def ops_payload(
 
 
 _COLOURS: Final = {
-    "disk": Effect.FORGETS | Effect.HINDERS_DISK,
+    "disk": Effect.LOSES_DATA | Effect.DEGRADES_DISK,
     "kill": Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS,
     "pause": Effect.PAUSES_PROCESS | Effect.SHIFTS_CLOCK,
     "cut": Effect.CUTS_LINKS,
@@ -287,17 +292,17 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
 
 def _degradation(fault: FaultWindow) -> str:
     """Return what is wrong with a fault's links, if they are not simply cut: "slow"; else ""."""
-    if effects_of(fault.kind) & Effect.DISTURBS_LINKS:
+    if effects_of(fault.kind) & Effect.DEGRADES_LINKS:
         return fault.kind
     return "cut in turn" if fault.kind == "partition:flapping" else ""
 
 
-def _meaning(kind: str) -> str:
+def _fault_summary(kind: str) -> str:
     return FAULT_KINDS[kind].summary if kind in FAULT_KINDS else ""
 
 
-def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Json]]:
-    """Return the faults as JSON objects with descriptions; end times are capped at ``end``.
+def faults_payload(faults: Sequence[FaultWindow], end_ns: int) -> list[dict[str, Json]]:
+    """Return the faults as JSON objects with descriptions; end times are capped at ``end_ns``.
 
     ``cuts`` are the links that a fault names.  If it ``degrades``, they are not cut but suffer
     that; and if it names none, all links of its nodes do.
@@ -306,68 +311,70 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
         {
             "number": number,
             "kind": shorten(fault.kind),
-            "nodes": [shorten(node) for node in sorted(fault.nodes, key=by_number)],
+            "nodes": [shorten(node) for node in sorted(fault.nodes, key=natural_key)],
             "detail": shorten(fault.detail),
-            "meaning": describe_silence(cuts) if cuts and not how else _meaning(fault.kind),
+            "meaning": describe_partition(cuts)
+            if cuts and not degradation
+            else _fault_summary(fault.kind),
             "began": int(fault.began),
-            "ended": min(int(fault.ended), end),
+            "ended": min(int(fault.ended), end_ns),
             "cuts": [[link.source, link.target] for link in cuts],
-            "degrades": shorten(how),
+            "degrades": shorten(degradation),
             "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
-            "colour": _colour_of(fault.kind, cuts=bool(cuts) and not how),
+            "colour": _colour_of(fault.kind, cuts=bool(cuts) and not degradation),
         }
         for number, fault in number_faults(faults)
-        for cuts, how in [([Link(*cut) for cut in fault.cuts], _degradation(fault))]
+        for cuts, degradation in [([Link(*cut) for cut in fault.cuts], _degradation(fault))]
     ]
 
 
 def cluster_payload(
-    cluster: ClusterLife, faults: Sequence[FaultWindow], names: TextTable, end: int
+    cluster: ClusterTimeline, faults: Sequence[FaultWindow], names: StringTable, end_ns: int
 ) -> dict[str, Json]:
-    """Return each node's timeline as JSON, with all times clamped to between 0 and ``end``.
+    """Return each node's timeline as JSON, with all times clamped to between 0 and ``end_ns``.
 
     Roles, terms, commit indices, last log positions and sync sources are step functions, each
     stored as two packed columns: the times of the changes (``at``), and the new ``value``. A sync
     source is an index into ``names``, and a role is an index into the result's ``roles``.
     """
-    roles = TextTable(ROLES)
+    roles = StringTable(ROLES)
 
     def track(points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
         return {
-            "at": _packed(min(max(point.at, 0), end) for point in points),
+            "at": _packed(min(max(point.at, 0), end_ns) for point in points),
             "value": _packed(number(point.value) for point in points),
         }
 
     nodes: list[Json] = []
     for node in cluster.terms:
-        names.number(shorten(node))  # The nodes come first, so that their colours differ.
+        names.intern(shorten(node))  # The nodes come first, so that their colours differ.
     for node in cluster.terms:
         logs = cluster.logs.get(node, ())
-        down = list(_down(node, cluster, faults, end))
+        down = list(_outages(node, cluster, faults, end_ns))
         nodes.append(
             {
                 "name": shorten(node),
                 "boots": [
-                    [min(max(boot.at, 0), end), boot.incarnation, boot.term]
+                    [min(max(boot.at, 0), end_ns), boot.incarnation, boot.term]
                     for boot in cluster.boots
                     if boot.node == node
                 ],
-                "down": [[began, until, reason] for began, until, reason in down],
-                "roles": track(cluster.roles.get(node, ()), roles.number),
+                "down": [[began_ns, until, reason] for began_ns, until, reason in down],
+                "roles": track(cluster.roles.get(node, ()), roles.intern),
                 "terms": track(cluster.terms[node], int),
                 "commits": track(cluster.commit_points.get(node, ()), int),
                 "logIndex": track(logs, lambda last: last[0]),
                 "logTerm": track(logs, lambda last: last[1]),
                 "sources": track(
-                    cluster.sources.get(node, ()), lambda source: names.number(shorten(source))
+                    cluster.sources.get(node, ()), lambda source: names.intern(shorten(source))
                 ),
             }
         )
     return {"roles": [shorten(role) for role in roles.as_list()], "nodes": nodes}
 
 
-def _down(
-    node: str, cluster: ClusterLife, faults: Sequence[FaultWindow], end: int
+def _outages(
+    node: str, cluster: ClusterTimeline, faults: Sequence[FaultWindow], end_ns: int
 ) -> Iterator[tuple[int, int, str]]:
     """Yield (start, end, reason) for each outage of a node; the reason may be "".
 
@@ -376,57 +383,59 @@ def _down(
     """
     boots = [boot.at for boot in cluster.boots if boot.node == node]
     for last in (each for each in cluster.ends if each.node == node):
-        again = next((at for at in boots if at > last.at), end)
-        blows = (
+        restart_ns = next((at for at in boots if at > last.at), end_ns)
+        fault_times = (
             fault.began
             for fault in faults
-            if node in fault.nodes and last.at < fault.began <= again
+            if node in fault.nodes and last.at < fault.began <= restart_ns
         )
-        began = last.at if last.reason else max(blows, default=last.at)
-        if began < end and again > 0:
-            yield max(began, 0), min(again, end), shorten(last.reason)
+        began_ns = last.at if last.reason else max(fault_times, default=last.at)
+        if began_ns < end_ns and restart_ns > 0:
+            yield max(began_ns, 0), min(restart_ns, end_ns), shorten(last.reason)
     # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
     if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
-        alive = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
+        last_alive_ns = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
         for fault in faults:
             kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
-            if kills and alive < fault.began < end:
-                yield fault.began, end, ""
+            if kills and last_alive_ns < fault.began < end_ns:
+                yield fault.began, end_ns, ""
                 break
 
 
-def logs_payload(logs: Excerpt, names: TextTable) -> dict[str, Json]:
+def logs_payload(logs: Excerpt, names: StringTable) -> dict[str, Json]:
     """Return the lines of the nodes' logs as columns; ``node`` holds indices into ``names``."""
     return {
         "at": _packed(line.at for line in logs.lines),
-        "node": _packed(names.number(shorten(line.node)) for line in logs.lines),
+        "node": _packed(names.intern(shorten(line.node)) for line in logs.lines),
         "texts": [shorten(line.text, LOG_LINE_MAX) for line in logs.lines],
     }
 
 
-def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
+def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
     """Return one packed column for each property of the messages.
 
     The columns ``source`` and ``target`` hold indices into ``names``. The columns ``kind`` and
     ``text`` hold indices into the lists ``kinds`` and ``texts``, which the result also contains.
-    ``raft`` is true if all kinds are among those of ``KINDS``.
+    ``raft`` is true if all kinds are among those of ``MESSAGE_KINDS``.
     """
     arrows = messages.arrows
-    usual = Counter(arrow.kind for arrow in arrows)
-    is_raft = usual.keys() <= set(KINDS)
+    counts = Counter(arrow.kind for arrow in arrows)
+    is_raft = counts.keys() <= set(MESSAGE_KINDS)
     # The most frequent types come first, and get the most distinct colours.
-    named = KINDS if is_raft else [kind for kind, _ in usual.most_common(MESSAGE_KINDS_MAX)]
+    named = (
+        MESSAGE_KINDS if is_raft else [kind for kind, _ in counts.most_common(MESSAGE_KINDS_MAX)]
+    )
     labels = {kind: shorten(kind, 40) for kind in named}
-    texts, kinds = TextTable(), TextTable(list(dict.fromkeys(labels.values())))
+    texts, kinds = StringTable(), StringTable(list(dict.fromkeys(labels.values())))
     columns: dict[str, Iterable[int]] = {
         "departed": (arrow.departed for arrow in arrows),
         "took": (
             UNKNOWN if arrow.arrived is None else arrow.arrived - arrow.departed for arrow in arrows
         ),
-        "source": (names.number(shorten(arrow.source)) for arrow in arrows),
-        "target": (names.number(shorten(arrow.target)) for arrow in arrows),
-        "kind": (kinds.number(labels.get(arrow.kind, "others")) for arrow in arrows),
-        "text": (texts.number(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
+        "source": (names.intern(shorten(arrow.source)) for arrow in arrows),
+        "target": (names.intern(shorten(arrow.target)) for arrow in arrows),
+        "kind": (kinds.intern(labels.get(arrow.kind, "others")) for arrow in arrows),
+        "text": (texts.intern(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
     }
     return {
         **{name: _packed(values) for name, values in columns.items()},
@@ -436,7 +445,7 @@ def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
     }
 
 
-def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) -> list[Json]:
+def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end_ns: int) -> list[Json]:
     """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
     listed: list[Json] = []
     for anomaly in anomalies:
@@ -444,9 +453,9 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
         listed.append(
             {
                 "kind": shorten(name_of_kind(anomaly.kind)),
-                "at": min(span.at, end),
-                "from": min(span.began, end),
-                "to": min(span.ended, end),
+                "at": min(span.at_ns, end_ns),
+                "from": min(span.began_ns, end_ns),
+                "to": min(span.ended_ns, end_ns),
                 "evidence": list(anomaly.evidence),
                 "culprit": anomaly.culprit,
                 "order": list(anomaly.order),
@@ -458,16 +467,17 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
     return listed
 
 
-def series_payload(columns: Columns, began: int, ended: int) -> dict[str, Json]:
-    def plain(name: str, series: Series) -> Json:
+def series_payload(columns: Columns, began_ns: int, ended_ns: int) -> dict[str, Json]:
+    def to_json(name: str, series: Series) -> Json:
         return {"name": name, "rates": series.rates, "quantiles": series.quantiles_ns}
 
-    whole = series_of(columns, began, ended)
+    overall = series_of(columns, began_ns, ended_ns)
     return {
-        "width": whole.width_ns,
-        "all": plain("all", whole),
+        "width": overall.width_ns,
+        "all": to_json("all", overall),
         "functions": [
-            plain(f, series) for f, series in series_by_function(columns, began, ended).items()
+            to_json(f, series)
+            for f, series in series_by_function(columns, began_ns, ended_ns).items()
         ],
     }
 
@@ -484,25 +494,25 @@ def payload_of(
     ``anomalies`` are those that the page shows, in the page's order; ``sample`` has the operations
     that are drawn.
     """
-    began, end = run_span(data)
+    began_ns, end_ns = run_span_ns(data)
     evidence = evidence_of(data.verdict)
     elements: dict[int, Sequence[str]] = {}
     for anomaly in reversed(anomalies):
-        if at_issue := elements_at_issue(anomaly, data.history):
-            elements |= dict.fromkeys(anomaly.evidence, at_issue)
-    names = TextTable()
-    cluster = cluster_payload(data.cluster, data.history.faults, names, end)
-    names.number(CLIENTS)
+        if relevant := relevant_elements(anomaly, data.history):
+            elements |= dict.fromkeys(anomaly.evidence, relevant)
+    names = StringTable()
+    cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)
+    names.intern(CLIENTS)
     messages = messages_payload(data.messages, names)
     return {
         "timed": data.is_timed,
-        "begin": began,
-        "end": end,
+        "begin": began_ns,
+        "end": end_ns,
         "ops": ops_payload(sample, evidence, data.routes, elements),
-        "faults": faults_payload(data.history.faults, end),
-        "series": series_payload(columns, began, end),
+        "faults": faults_payload(data.history.faults, end_ns),
+        "series": series_payload(columns, began_ns, end_ns),
         "unavailable": [[window.began, window.ended] for window in unavailable],
-        "anomalies": anomalies_payload(anomalies, data.history, end),
+        "anomalies": anomalies_payload(anomalies, data.history, end_ns),
         "logs": logs_payload(data.logs, names),
         "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,

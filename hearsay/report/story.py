@@ -18,17 +18,22 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_observations
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import format_count, list_names, seconds
+from hearsay.histories.quantities import format_count, format_seconds, list_names
 from hearsay.judging.diagnosis import lost_addition
-from hearsay.report.data import AnomalySpan, Story, failing_keys, keys_in, span_of
-from hearsay.report.log import of_journal, of_message, of_processes, of_trace
+from hearsay.report.data import AnomalySpan, Narrative, failing_keys, keys_in, span_of
+from hearsay.report.log import journal_lines, message_line, process_lines, trace_lines
 from hearsay.report.node_logs import LogLine, NodeLogs
-from hearsay.report.wording import abridger, describe_answer, describe_call, elements_at_issue
+from hearsay.report.wording import (
+    describe_answer,
+    describe_call,
+    relevant_elements,
+    value_formatter,
+)
 from hearsay.runs.store import RunDirectory
 
 MARGIN_NS: Final = 100 * MS
 
-_TURNS: Final = (
+_STATE_CHANGES: Final = (
     trace.Booted,
     trace.Stopped,
     trace.RoleChanged,
@@ -38,11 +43,11 @@ _TURNS: Final = (
 )
 """The events of a trace that are rare, and that change what a node is."""
 
-_NEIGHBOURS: Final = 3
+_CONTEXT_LINES: Final = 3
 _LINES_MAX: Final = 120
 
 
-def story_of(
+def narrative_of(
     anomaly: Anomaly,
     run: RunDirectory,
     history: History,
@@ -50,7 +55,7 @@ def story_of(
     traces: Mapping[str, Sequence[trace.NodeEvent]],
     *,
     margin_ns: int = MARGIN_NS,
-) -> Story | None:
+) -> Narrative | None:
     """Return what happened from the beginning of a proof to its end; ``None`` if it has no time.
 
     These are the operations on the failing keys that may have taken effect, the faults, the nodes'
@@ -58,84 +63,90 @@ def story_of(
     """
     if (span := span_of(anomaly, history)) is None:
         return None
-    begin, end = span.began - margin_ns, span.ended + margin_ns
+    begin_ns, end_ns = span.began_ns - margin_ns, span.ended_ns + margin_ns
     keys = failing_keys(anomaly, history)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
     # A fault that began earlier may still be at work.
-    active = {fault.began for fault in history.faults if fault.began < begin <= fault.ended}
-    journal = of_journal([it for it in without_calls(events) if not _is_phase(it)])
+    active = {fault.began for fault in history.faults if fault.began < begin_ns <= fault.ended}
+    journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
     others = (
         *(replace(it, is_proof=it.at == anomaly.at and it.who in anomaly.nodes) for it in journal),
-        *of_processes(observations),
-        *(line for node in traces for line in _of_node(node, traces[node], anomaly, span)),
-        *logs.lines(begin, end),
-        *_messages(run, anomaly, history, begin, end),
+        *process_lines(observations),
+        *(line for node in traces for line in _node_lines(node, traces[node], anomaly, span)),
+        *logs.lines(begin_ns, end_ns),
+        *_message_lines(run, anomaly, history, begin_ns, end_ns),
     )
     lines = [
-        *_operations(anomaly, history, span, keys),
+        *_op_lines(anomaly, history, span, keys),
         *(
             it
             for it in others
-            if begin <= it.at <= end or (it.source == "faults" and it.at in active)
+            if begin_ns <= it.at <= end_ns or (it.source == "faults" and it.at in active)
         ),
     ]
     on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
-    when = f"from {seconds(span.began)} to" if span.began < span.ended else "around"
-    return Story(
-        f"What happened{on} {when} {seconds(span.ended)}",
+    when = f"from {format_seconds(span.began_ns)} to" if span.began_ns < span.ended_ns else "around"
+    return Narrative(
+        f"What happened{on} {when} {format_seconds(span.ended_ns)}",
         tuple(sorted(lines, key=attrgetter("at"))),
     )
 
 
-def abridged(story: Story) -> Story:
-    """Return ``story`` with long stretches of similar lines cut down to their two ends."""
-    lines = list(_cut(groupby(story.lines, lambda it: "" if _stays(it) else it.source)))
+def abridged(narrative: Narrative) -> Narrative:
+    """Return ``narrative`` with long stretches of similar lines cut down to their two ends."""
+    lines = list(
+        _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else it.source))
+    )
     if len(lines) > _LINES_MAX:
-        lines = list(_cut(groupby(story.lines, lambda it: "" if _stays(it) else "any")))
-    return replace(story, lines=tuple(lines))
+        lines = list(
+            _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else "any"))
+        )
+    return replace(narrative, lines=tuple(lines))
 
 
-def _stays(line: LogLine) -> bool:
+def _is_essential(line: LogLine) -> bool:
     return line.is_proof or line.source in ("faults", "run")
 
 
-def _cut(stretches: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:
-    for kind, stretch in stretches:
-        lines = list(stretch)
-        if kind and len(middle := lines[_NEIGHBOURS:-_NEIGHBOURS]) > 1:
+def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:
+    for kind, group in groups:
+        lines = list(group)
+        if kind and len(middle := lines[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
             text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
-            lines[_NEIGHBOURS:-_NEIGHBOURS] = [
+            lines[_CONTEXT_LINES:-_CONTEXT_LINES] = [
                 LogLine(at=middle[0].at, source="", who="", text=text)
             ]
         yield from lines
 
 
-def _is_phase(event: Event) -> bool:
+def _is_phase_note(event: Event) -> bool:
     return isinstance(event, Note) and event.fault is None and not event.stalled_ns
 
 
-def _operations(
+def _op_lines(
     anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
 ) -> Iterator[LogLine]:
     """Yield a line for each operation, at the time of its answer if it has one."""
     proof = frozenset(anomaly.evidence)
-    elements = elements_at_issue(anomaly, history)
+    elements = relevant_elements(anomaly, history)
     if keys:
         for op in history.ops:
             at = op.invoked if op.completed == FOREVER else op.completed
-            is_near = op.invoked <= span.ended and at >= span.began
+            is_near = op.invoked <= span.ended_ns and at >= span.began_ns
             if op.index in proof or (is_near and _may_touch(op, keys)):
-                answer = describe_answer(op.call, op.outcome, abridger(op, elements))
-                said = f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
-                called = f"called at {seconds(op.invoked)}"
+                answer = describe_answer(op.call, op.outcome, value_formatter(op, elements))
+                description = (
+                    f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
+                )
+                called = f"called at {format_seconds(op.invoked)}"
                 if op.completed == FOREVER:
                     called = "called now; it may take effect at any later time"
                 yield LogLine(
                     at=at,
                     source="operations",
                     who=f"p{op.process}",
-                    text=f"op {op.index}{op.node and f' at {op.node}'}: {said} ({called})",
+                    text=f"op {op.index}{op.node and f' at {op.node}'}: {description} ({called})",
                     op=op.index,
                     is_proof=op.index in proof,
                 )
@@ -145,31 +156,31 @@ def _may_touch(op: Op, keys: Sequence[str]) -> bool:
     return not isinstance(op.outcome, Failed) and any(key in keys for key in keys_in(op.call))
 
 
-def _of_node(
+def _node_lines(
     node: str, events: Sequence[trace.NodeEvent], anomaly: Anomaly, span: AnomalySpan
 ) -> Iterator[LogLine]:
     """Yield a node's rare events; if its own events are the proof, also those just before them."""
-    shown = {place for place, event in enumerate(events) if isinstance(event, _TURNS)}
-    moments: set[int] = set()
+    shown = {index for index, event in enumerate(events) if isinstance(event, _STATE_CHANGES)}
+    times_ns: set[int] = set()
     if node in anomaly.nodes and not anomaly.evidence:
-        moments = {span.began, span.at, span.ended}
-    for place, event in enumerate(events):
-        if event.at in moments:
-            shown.update(range(max(0, place - _NEIGHBOURS), place + 1))
-    for line in of_trace(node, [events[place] for place in sorted(shown)]):
-        yield replace(line, is_proof=line.at in moments)
+        times_ns = {span.began_ns, span.at_ns, span.ended_ns}
+    for index, event in enumerate(events):
+        if event.at in times_ns:
+            shown.update(range(max(0, index - _CONTEXT_LINES), index + 1))
+    for line in trace_lines(node, [events[index] for index in sorted(shown)]):
+        yield replace(line, is_proof=line.at in times_ns)
 
 
-def _messages(
-    run: RunDirectory, anomaly: Anomaly, history: History, begin: int, end: int
+def _message_lines(
+    run: RunDirectory, anomaly: Anomaly, history: History, begin_ns: int, end_ns: int
 ) -> Iterator[LogLine]:
     lost = lost_addition(history, anomaly)
     if run.messages.exists():
         for message in read_messages(run.messages):
-            is_of_client = is_client(message.source) or is_client(message.target)
-            if is_of_client or not begin <= message.departed <= end:
+            involves_client = is_client(message.source) or is_client(message.target)
+            if involves_client or not begin_ns <= message.departed <= end_ns:
                 continue
-            if lost and message.names(lost.element):
-                yield replace(of_message(message), is_proof=message.target == lost.read.node)
+            if lost and message.mentions(lost.element):
+                yield replace(message_line(message), is_proof=message.target == lost.read.node)
             elif not lost and message.arrived is None:
-                yield of_message(message)
+                yield message_line(message)

@@ -14,14 +14,14 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from hearsay.histories.quantities import describe_duration, format_count, list_names
 from hearsay.report.wording import (
+    printable,
     shorten,
-    visible,
 )
 
 
-def environment(package: str, **filters: Callable[..., Any]) -> Environment:
+def jinja_environment(package: str, **filters: Callable[..., Any]) -> Environment:
     """Return a Jinja environment for the templates in ``package``, with extra ``filters``."""
-    made = Environment(
+    env = Environment(
         loader=PackageLoader(package),
         autoescape=True,
         undefined=StrictUndefined,
@@ -29,16 +29,16 @@ def environment(package: str, **filters: Callable[..., Any]) -> Environment:
         lstrip_blocks=True,
         finalize=_finalize,
     )
-    made.filters.update(counted=format_count, duration=describe_duration, short=shorten, **filters)
-    made.filters.update(names=list_names)
-    return made
+    env.filters.update(counted=format_count, duration=describe_duration, short=shorten, **filters)
+    env.filters.update(names=list_names)
+    return env
 
 
 @cache
-def static(package: str, name: str) -> str:
-    """Return the text of a file in the folder ``static`` of ``package``."""
+def read_static(package: str, name: str) -> str:
+    """Return the text of a file in the folder ``read_static`` of ``package``."""
     return (files(package) / "static" / name).read_text(encoding="utf-8")
 
 
 def _finalize(value: object) -> object:
-    return visible(value) if type(value) is str else value
+    return printable(value) if type(value) is str else value

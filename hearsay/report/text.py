@@ -8,7 +8,7 @@ from string import digits
 from typing import Final, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
-from hearsay.checker.fault_outcomes import fates
+from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
 from hearsay.checker.signature import signature_of
@@ -25,15 +25,15 @@ from hearsay.checker.verdict import (
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_op
+from hearsay.histories.notation import describe_op, time_formatter_for
 from hearsay.histories.quantities import format_count, join_names
-from hearsay.report.log_diff import log_lines
+from hearsay.report.log_diff import log_diff_lines
 from hearsay.report.wording import (
-    abridger,
     as_sentence,
-    elements_at_issue,
+    printable,
+    relevant_elements,
     shorten,
-    visible,
+    value_formatter,
 )
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
@@ -46,16 +46,16 @@ _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
-_SENTENCE_MAX: Final = 1_000
+_LINE_CHARS_MAX: Final = 1_000
 """No sentence of ours is this long, but a value in it or a line of a log may be."""
-_LOGS: Final = "The two logs, with the term and the digest of each entry:"
+_LOGS_CAPTION: Final = "The two logs, with the term and the digest of each entry:"
 
 _METRICS_WIDTH: Final = 80
 
 _SUMMARY_LINES: Final = 8
 """The summary of a failure shows at most this many operations, or lines of a log."""
 
-_BEST_KNOWN: Final = (
+_CORE_INVARIANTS: Final = (
     "election safety",
     "log matching",
     "leader completeness",
@@ -67,19 +67,21 @@ _BEST_KNOWN: Final = (
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
     """Yield a line for each of the commonest reasons for failed and for unknown outcomes."""
     for outcome in ("failed", "unknown"):
-        alike = [reason for reason in reasons if reason.outcome == outcome]
-        for reason in alike[:_REASONS_MAX]:
+        matching = [reason for reason in reasons if reason.outcome == outcome]
+        for reason in matching[:_REASONS_MAX]:
             yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _WIDTH_MAX // 2)}"
-        if rest := sum(reason.count for reason in alike[_REASONS_MAX:]):
+        if rest := sum(reason.count for reason in matching[_REASONS_MAX:]):
             yield f"  {rest:,} {outcome} for other reasons"
 
 
-def fault_lines(events: Sequence[Event]) -> Iterator[str]:
+def ineffective_fault_lines(events: Sequence[Event]) -> Iterator[str]:
     """Yield a line for each planned fault that had no effect, with the reason."""
-    vain = [fault.story for fault in fates(events) if fault.effect is False]
-    yield from (f"  {shorten(story, _WIDTH_MAX)}" for story in vain[:_FAULTS_MAX])
-    if len(vain) > _FAULTS_MAX:
-        yield f"  ... and {format_count(len(vain) - _FAULTS_MAX, 'more fault')} had no effect"
+    ineffective = [fault.description for fault in fault_outcomes(events) if fault.effect is False]
+    yield from (
+        f"  {shorten(description, _WIDTH_MAX)}" for description in ineffective[:_FAULTS_MAX]
+    )
+    if len(ineffective) > _FAULTS_MAX:
+        yield f"  ... and {format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
 
 
 def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
@@ -99,49 +101,49 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, explain: st
     If anything is left out, the last line suggests the command ``explain``.  If the verdict is not
     invalid, return the lines of ``verdict_lines`` instead.
     """
-    whole = combine(verdicts.values())
-    if not isinstance(whole, Invalid):
+    overall = combine(verdicts.values())
+    if not isinstance(overall, Invalid):
         return list(verdict_lines(verdicts, history))
-    first, *others = whole.anomalies
+    first, *others = overall.anomalies
     lines = list(_summary(first, history, _SUMMARY_LINES))
-    is_cut = lines != list(_summary(first, history, _PROOF_MAX))
-    if others and first.has_legend and whole.note:  # Later cycles may break weaker levels.
-        lines.append(f"  In all, {visible(whole.note)}.")
-    if others or is_cut:
+    is_truncated = lines != list(_summary(first, history, _PROOF_MAX))
+    if others and first.has_legend and overall.note:  # Later cycles may break weaker levels.
+        lines.append(f"  In all, {printable(overall.note)}.")
+    if others or is_truncated:
         lines.append(f"more    {explain}")
     return lines
 
 
 def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
     if anomaly.why:
-        yield f"  {visible(as_sentence(anomaly.why))}"
+        yield f"  {printable(as_sentence(anomaly.why))}"
     if anomaly.has_legend:  # A proof that lacks a step proves nothing.
         yield "  These transactions prove it:"
         yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
     elif anomaly.evidence:
         yield f"  {anomaly.caption}:"
-        yield from map(_shortened, _evidence_lines(anomaly, history, shown_max))
+        yield from map(_elide_middle, _evidence_lines(anomaly, history, shown_max))
     elif anomaly.logs is not None:
-        yield f"  {_LOGS}"
-        yield from map(_indented, log_lines(anomaly.logs))
+        yield f"  {_LOGS_CAPTION}"
+        yield from map(_indented, log_diff_lines(anomaly.logs))
     elif anomaly.details:
         yield "  The evidence:"
         yield from map(_indented, _excerpt(anomaly.details, shown_max))
     elif anomaly.headline:
-        yield f"  {visible(as_sentence(anomaly.explanation))}"
+        yield f"  {printable(as_sentence(anomaly.explanation))}"
     yield from _diagnosis_lines(anomaly)
     if anomaly.rule:
         yield f"  The rule: {anomaly.rule}."
 
 
 def _diagnosis_lines(anomaly: Anomaly) -> Iterator[str]:
-    for label, said in (("Diagnosis", anomaly.diagnosis), ("Hint", anomaly.hint)):
-        if said:
-            yield f"  {label}: {visible(said)}."
+    for label, text in (("Diagnosis", anomaly.diagnosis), ("Hint", anomaly.hint)):
+        if text:
+            yield f"  {label}: {printable(text)}."
 
 
 def _indented(line: str) -> str:
-    return _shortened(f"    {visible(line)}", _SENTENCE_MAX)
+    return _elide_middle(f"    {printable(line)}", _LINE_CHARS_MAX)
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -151,16 +153,16 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
     checker's note instead.  The overall verdict is left out: the caller prints it.
     """
     yield from _invalid_lines(verdicts, history)
-    whole = combine(verdicts.values())
+    overall = combine(verdicts.values())
     for name, verdict in verdicts.items():
         match verdict:
             case Valid(note=note):
-                if isinstance(whole, Valid):
+                if isinstance(overall, Valid):
                     yield f"  {name}: {note}"
             case Invalid(note=note):
                 if note:
                     yield f"{name}: {note}"
-            case Inconclusive() if verdict == whole:
+            case Inconclusive() if verdict == overall:
                 continue
             case Inconclusive(cause=cause, detail=detail):
                 yield f"{name}: inconclusive, {cause.value}: {detail}"
@@ -179,22 +181,22 @@ def verdict_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator
 
 def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
     """Yield what was allowed or left out, and which invariants held, if the verdict is valid."""
-    if isinstance(whole := combine(verdicts.values()), Valid):
-        seen = whole.observed
-        yield from (f"  {line}" for line in (seen.allowed_in_words, seen.left_out_in_words) if line)
+    if isinstance(overall := combine(verdicts.values()), Valid):
+        seen = overall.observed
+        yield from (f"  {line}" for line in (seen.allowed_text, seen.left_out_text) if line)
         for verdict in verdicts.values():
             if isinstance(verdict, Valid) and verdict.scope:
-                yield f"  Invariants held: {_best_known(verdict.scope.checked)}."
+                yield f"  Invariants held: {_list_invariants(verdict.scope.checked)}."
                 if len(verdicts) == 1:  # Otherwise the list would bury the workload's verdict.
                     yield from (f"  {line}" for line in describe_scope(verdict)[1:])
                 elif verdict.scope.unchecked:
-                    yield f"  Invariants not exercised: {_best_known(verdict.scope.unchecked)}."
+                    yield f"  Invariants not exercised: {_list_invariants(verdict.scope.unchecked)}."
 
 
-def _best_known(invariants: Iterable[str]) -> str:
-    names = sorted(invariants, key=lambda name: name not in _BEST_KNOWN)
+def _list_invariants(invariants: Iterable[str]) -> str:
+    names = sorted(invariants, key=lambda name: name not in _CORE_INVARIANTS)
     if len(names) > _NAMES_MAX:
-        names[len(_BEST_KNOWN) :] = [f"{len(names) - len(_BEST_KNOWN)} more"]
+        names[len(_CORE_INVARIANTS) :] = [f"{len(names) - len(_CORE_INVARIANTS)} more"]
     return join_names(names)
 
 
@@ -207,8 +209,11 @@ def describe_scope(verdict: Verdict) -> list[str]:
     by_need: dict[str, list[str]] = {}
     for name, need in scope.unchecked.items():
         by_need.setdefault(need, []).append(name)
-    lacks = (f"{', '.join(names)} (needs {need})" for need, names in by_need.items())
-    return [f"invariants checked: {', '.join(scope.checked)}", f"not exercised: {'; '.join(lacks)}"]
+    missing = (f"{', '.join(names)} (needs {need})" for need, names in by_need.items())
+    return [
+        f"invariants checked: {', '.join(scope.checked)}",
+        f"not exercised: {'; '.join(missing)}",
+    ]
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -226,7 +231,7 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
         for _, other in others[:SHOWN_MAX]:
-            yield _shortened(f"    {headline_of(other).said}")
+            yield _elide_middle(f"    {headline_of(other).summary}")
 
 
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
@@ -238,10 +243,10 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"  (the rule: {rule})"
     if anomaly.evidence and not anomaly.has_legend:
         yield f"  {anomaly.caption}:"
-        yield from map(_shortened, _evidence_lines(anomaly, history))
+        yield from map(_elide_middle, _evidence_lines(anomaly, history))
     if anomaly.logs is not None:
-        yield f"  {_LOGS}"
-        yield from (f"    {visible(line)}" for line in log_lines(anomaly.logs))
+        yield f"  {_LOGS_CAPTION}"
+        yield from (f"    {printable(line)}" for line in log_diff_lines(anomaly.logs))
     yield from _diagnosis_lines(anomaly)
     if anomaly.details:
         yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
@@ -256,12 +261,12 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
         yield from details
         return
     half = shown_max // 2
-    fatal = fatal_line(details, may_be_any=False)
-    places = range(len(details))
-    kept = {*places[:half], *places[-half:]}
-    kept.update([place for place in places if fatal and fatal in details[place]][-1:])
-    for is_kept, stretch in groupby(places, kept.__contains__):
-        lines = [details[place] for place in stretch]
+    fatal = fatal_line(details, fall_back_to_last=False)
+    indexes = range(len(details))
+    kept = {*indexes[:half], *indexes[-half:]}
+    kept.update([position for position in indexes if fatal and fatal in details[position]][-1:])
+    for is_kept, group in groupby(indexes, kept.__contains__):
+        lines = [details[position] for position in group]
         yield from lines if is_kept or len(lines) == 1 else [f"... {len(lines)} lines left out ..."]
 
 
@@ -270,17 +275,17 @@ def _evidence_lines(
 ) -> Iterator[str]:
     """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
     ops = [history.op(index) for index in anomaly.evidence]
-    elements = elements_at_issue(anomaly, history)
-    left_out = max(0, len(ops) - shown_max)
-    shown = [*ops[:_EVIDENCE_FIRST], *ops[_EVIDENCE_FIRST + left_out :]]
-    clock = clock_for(shown)
-    for place, op in enumerate(shown):
-        if left_out and place == _EVIDENCE_FIRST:
-            yield f"    ... {format_count(left_out, 'more operation')}, then"
-        yield f"    op {op.index}: {describe_op(op, clock, abridger(op, elements))}"
+    elements = relevant_elements(anomaly, history)
+    omitted = max(0, len(ops) - shown_max)
+    shown = [*ops[:_EVIDENCE_FIRST], *ops[_EVIDENCE_FIRST + omitted :]]
+    clock = time_formatter_for(shown)
+    for position, op in enumerate(shown):
+        if omitted and position == _EVIDENCE_FIRST:
+            yield f"    ... {format_count(omitted, 'more operation')}, then"
+        yield f"    op {op.index}: {describe_op(op, clock, value_formatter(op, elements))}"
 
 
-def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
+def _elide_middle(line: str, width_max: int = _WIDTH_MAX) -> str:
     """Cut the middle out of a long line; keep the end, where an operation's times are printed."""
     if len(line) <= width_max:
         return line

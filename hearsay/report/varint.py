@@ -35,9 +35,9 @@ def _leb128(numbers: np.ndarray[tuple[int], np.dtype[np.uint64]]) -> bytes:
     ends = np.cumsum(lengths)
     out = np.zeros(int(ends[-1]), dtype=np.uint8)
     starts = ends - lengths
-    for place in range(int(lengths.max())):
-        reached = lengths > place
-        part = (numbers[reached] >> np.uint64(7 * place)) & np.uint64(127)
-        more = (lengths[reached] > place + 1).astype(np.uint64) << np.uint64(7)
-        out[starts[reached] + place] = (part | more).astype(np.uint8)
+    for byte_index in range(int(lengths.max())):
+        reached = lengths > byte_index
+        part = (numbers[reached] >> np.uint64(7 * byte_index)) & np.uint64(127)
+        more = (lengths[reached] > byte_index + 1).astype(np.uint64) << np.uint64(7)
+        out[starts[reached] + byte_index] = (part | more).astype(np.uint8)
     return out.tobytes()

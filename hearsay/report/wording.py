@@ -14,7 +14,7 @@ from hearsay.base.names import SECOND
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge
-from hearsay.histories.call import Add, Append, Call, Micro, Outcome, Remove, Send, Txn
+from hearsay.histories.call import Add, Append, Call, MicroOp, Outcome, Remove, Send, Txn
 from hearsay.histories.ending import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
@@ -24,7 +24,7 @@ TEXT_MAX: Final = 200
 """Values and reasons are cut to this many characters; the history file has the full text."""
 
 
-def visible(text: str) -> str:
+def printable(text: str) -> str:
     """Return ``text`` with every unprintable character, even a line break, as a Python escape."""
     if text.isprintable():
         return text
@@ -35,10 +35,10 @@ def visible(text: str) -> str:
 
 
 def shorten(text: str, characters_max: int = TEXT_MAX) -> str:
-    """Return ``visible(text)``; a text that is too long is cut, and its true length is added."""
+    """Return ``printable(text)``; a text that is too long is cut, and its true length is added."""
     if len(text) <= characters_max:
-        return visible(text)
-    return f"{visible(text[:characters_max])}… ({len(text):,} characters)"
+        return printable(text)
+    return f"{printable(text[:characters_max])}… ({len(text):,} characters)"
 
 
 def as_sentence(text: str) -> str:
@@ -47,19 +47,19 @@ def as_sentence(text: str) -> str:
     return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
 
 
-def describe_call(call: Call | Micro) -> str:
+def describe_call(call: Call | MicroOp) -> str:
     """Return ``call`` in the notation of histories: "cas k3 17 -> 18"."""
     return shorten(notation.describe_call(call))
 
 
 def describe_answer(
-    call: Call, outcome: Outcome, describe: notation.Describe = notation.describe_value
+    call: Call, outcome: Outcome, describe: notation.ValueFormatter = notation.describe_value
 ) -> str:
     """Return the answer to ``call`` in the notation of histories."""
     return shorten(notation.describe_outcome(call, outcome, describe))
 
 
-def elements_at_issue(anomaly: Anomaly, history: History) -> tuple[str, ...]:
+def relevant_elements(anomaly: Anomaly, history: History) -> tuple[str, ...]:
     """Return the printed elements that an anomaly is about; see ``Anomaly.elements``."""
     ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
     changed = dict.fromkeys(
@@ -71,10 +71,10 @@ def elements_at_issue(anomaly: Anomaly, history: History) -> tuple[str, ...]:
     return anomaly.elements or (tuple(changed) if len(changed) <= NAMED_MAX else ())
 
 
-def abridger(op: Op, elements: Sequence[str]) -> notation.Describe:
+def value_formatter(op: Op, elements: Sequence[str]) -> notation.ValueFormatter:
     """Return a function that prints the answers of ``op``, the long ones around ``elements``."""
     # A transaction reads many keys, and most of them rightly lack the element.
-    return partial(abridge, about=elements, names_absent=not isinstance(op.call, Txn))
+    return partial(abridge, focus=elements, show_absent=not isinstance(op.call, Txn))
 
 
 def describe_instant(nanos: int) -> str:

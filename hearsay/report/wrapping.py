@@ -19,7 +19,7 @@ from rich.cells import cell_len
 
 _PROGRAM: Final = r"(?:hearsay|uv|sudo) [a-z]|(?:pip|apt|apt-get) install|(?:sysctl|nox) -"
 _ARGUMENT: Final = r"""(?:'[^']*'|"[^"]*"|\S)+"""
-_UNITS: Final = re.compile(
+_UNBREAKABLE: Final = re.compile(
     rf"""
     # A command follows a label, a colon or a pipe. It ends with the line or with its clause.
     (?P<command>(?:^|(?<=[ :|][ ]))(?=(?-x:{_PROGRAM})){_ARGUMENT}
@@ -34,48 +34,48 @@ _UNITS: Final = re.compile(
 )
 _OPTIONS: Final = re.compile(rf"(?:hearsay |--?[\w-]+ (?!--))?{_ARGUMENT}")
 _LABEL: Final = re.compile(r".*\S  +")
-_CONTINUED: Final = " \\"
+_CONTINUATION: Final = " \\"
 
 
-def wrap(line: str, width: int, hang: int | None = None) -> list[str]:
+def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
     """Return the rows of ``line``; only a row with a single word or path is wider than ``width``.
 
-    ``hang`` is the indent of the rows after the first; by default the line's shape decides.
+    ``indent`` is the indent of the rows after the first; by default the line's shape decides.
     """
     if cell_len(line) <= width:
         return [line]
     label = _LABEL.match(line[: width // 2])
-    if hang is None:
-        hang = label.end() if label else min(len(line) - len(line.lstrip()) + 2, width // 2)
+    if indent is None:
+        indent = label.end() if label else min(len(line) - len(line.lstrip()) + 2, width // 2)
     rows = [""]
-    done = 0
-    for start, end, needs, ending in _pieces(line, width - hang):
-        gap, piece = line[done:start], line[start:end]
-        is_bare = not done or (label is not None and start == label.end())
-        fits = cell_len(rows[-1] + gap) + needs <= width
+    consumed = 0
+    for start, end, needed, suffix in _tokens(line, width - indent):
+        gap, token = line[consumed:start], line[start:end]
+        follows_label = not consumed or (label is not None and start == label.end())
+        fits = cell_len(rows[-1] + gap) + needed <= width
         # A label stays with a command, and with what is too long for any row.
-        if fits or not done or (is_bare and not width >= needs == cell_len(piece)):
-            rows[-1] += gap + piece
+        if fits or not consumed or (follows_label and not width >= needed == cell_len(token)):
+            rows[-1] += gap + token
         else:
-            rows[-1] += ending
-            spare = width - cell_len(piece)
-            rows.append(" " * (spare if 0 <= spare < hang and not ending else hang) + piece)
-        done = end
+            rows[-1] += suffix
+            spare = width - cell_len(token)
+            rows.append(" " * (spare if 0 <= spare < indent and not suffix else indent) + token)
+        consumed = end
     return rows
 
 
-def _pieces(line: str, room: int) -> Iterator[tuple[int, int, int, str]]:
-    """Yield the parts of ``line`` that stay whole, if a row has ``room`` columns.
+def _tokens(line: str, width: int) -> Iterator[tuple[int, int, int, str]]:
+    """Yield the parts of ``line`` that stay whole, if a row has ``width`` columns.
 
     Each is its start, its end, the columns that it needs, and the ending of a row broken before it.
     """
-    for unit in _UNITS.finditer(line):
+    for unit in _UNBREAKABLE.finditer(line):
         size = cell_len(unit[0])
-        if not unit["command"] or size <= room:
+        if not unit["command"] or size <= width:
             yield *unit.span(), size, ""
             continue
         first, *options = _OPTIONS.finditer(line, *unit.span())
         yield *first.span(), size, ""  # It begins a row of its own.
         for option in options:
-            reserve = len(_CONTINUED) * (option.end() < unit.end())
-            yield *option.span(), cell_len(option[0]) + reserve, _CONTINUED
+            reserve = len(_CONTINUATION) * (option.end() < unit.end())
+            yield *option.span(), cell_len(option[0]) + reserve, _CONTINUATION

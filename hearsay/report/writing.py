@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from hearsay.base.errors import ReportError
-from hearsay.base.files import replace_file, writing
+from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import SECOND
 from hearsay.checker.outages import STALLS
@@ -17,23 +17,23 @@ from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal import read_observations, read_polls
-from hearsay.histories.quantities import seconds
+from hearsay.histories.quantities import format_seconds
 from hearsay.judging.analysis import Analysis
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
-from hearsay.judging.inspector import ask
+from hearsay.judging.inspector import call_inspector
 from hearsay.judging.messages import Messages
-from hearsay.report.cluster_timeline import life_of
-from hearsay.report.data import CheckResult, ReportData, Story, span_of
+from hearsay.report.cluster_timeline import build_timeline
+from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
-from hearsay.report.story import abridged, story_of
-from hearsay.report.wording import visible
+from hearsay.report.story import abridged, narrative_of
+from hearsay.report.wording import printable
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import write_verdicts
 
-MOMENTS_MAX: Final = 8
+FOCUS_TIMES_MAX: Final = 8
 """The report shows network messages only near certain moments, and picks at most this many.
 
 These are the moments of violations or, in a run without violations, of faults.
@@ -41,50 +41,50 @@ These are the moments of violations or, in a run without violations, of faults.
 
 _STALL_LINES: Final = 4
 
-_READ_ONLY: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
+_READ_ONLY_ERRNOS: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 """The errors raised by writing to a read-only store."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stored:
+class StoreResult:
     """The result of ``store_verdict``: the analysis, and what became of the verdict and the report.
 
     Attributes:
         analysis: The run's analysis, with any diagnoses added to its verdicts.
-        no_report: The reason why the report was not written; empty if it was.
-        unsaved: The reason why the verdict was not saved; empty if it was.
+        report_error: The reason why the report was not written; empty if it was.
+        save_error: The reason why the verdict was not saved; empty if it was.
     """
 
     analysis: Analysis
-    no_report: str = ""
-    unsaved: str = ""
+    report_error: str = ""
+    save_error: str = ""
 
 
-def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Stored:
+def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> StoreResult:
     """Write a run's verdict and report, adding the cause of each anomaly if it is known.
 
     If the store is read-only, the verdict is still returned, with the reason why it was not saved.
     """
-    unsaved = _save(store, run, analysis)
+    save_error = _save(store, run, analysis)
     try:
         messages = messages_of(analysis)
-        routes = ask(analysis.inspector.routes, kind=Mapping, each=str)
-        analysis = _diagnosed(_with_logs_of_stalls(run, analysis))
+        routes = call_inspector(analysis.inspector.routes, returns=Mapping, value_type=str)
+        analysis = _with_diagnoses(_with_logs_of_stalls(run, analysis))
     except UserCodeFailed:
         raise
     # A bug in drawing must never spoil a run (see ``render``); the rest of the page is still made.
     except Exception as error:  # noqa: BLE001
-        remark = f"Messages could not be collected: {type(error).__name__}: {visible(str(error))}"
+        remark = f"Messages could not be collected: {type(error).__name__}: {printable(str(error))}"
         messages = Messages(arrows=(), remark=remark)
         routes = {}
     else:
-        unsaved = _save(store, run, analysis)
-    no_report = ""
+        save_error = _save(store, run, analysis)
+    report_error = ""
     try:
         _write_report(run, analysis, messages, routes)
     except ReportError as error:
-        no_report = str(error)  # The verdict stands even without a report.
-    return Stored(analysis=analysis, no_report=no_report, unsaved=unsaved)
+        report_error = str(error)  # The verdict stands even without a report.
+    return StoreResult(analysis=analysis, report_error=report_error, save_error=save_error)
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
@@ -93,7 +93,7 @@ def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
         write_verdicts(run.verdict, analysis.verdicts, analysis.warnings, analysis.metrics)
         store.record_verdict(run, analysis.verdict)
     except OSError as error:
-        if error.errno not in _READ_ONLY:
+        if error.errno not in _READ_ONLY_ERRNOS:
             raise
         return f"{run.verdict}: {error.strerror}"
     return ""
@@ -109,18 +109,18 @@ def _with_logs_of_stalls(run: RunDirectory, analysis: Analysis) -> Analysis:
     def with_logs(stall: Anomaly) -> Anomaly:
         lines = logs.lines((stall.since or 0) - SECOND // 2, (stall.at or 0) + SECOND // 2)
         del lines[_STALL_LINES:-_STALL_LINES]
-        said = (f"{seconds(it.at)} {it.who}: {it.text}" for it in lines)
-        return replace(stall, details=(*stall.details, *said))
+        formatted = (f"{format_seconds(it.at)} {it.who}: {it.text}" for it in lines)
+        return replace(stall, details=(*stall.details, *formatted))
 
     verdict = replace(verdict, anomalies=tuple(map(with_logs, verdict.anomalies)))
     return replace(analysis, verdicts={**analysis.verdicts, STALLS: verdict})
 
 
-def _diagnosed(analysis: Analysis) -> Analysis:
-    if not isinstance(whole := analysis.verdict, Invalid):
+def _with_diagnoses(analysis: Analysis) -> Analysis:
+    if not isinstance(overall := analysis.verdict, Invalid):
         return analysis
-    diagnose = partial(ask, analysis.inspector.diagnose, kind=Diagnosis)
-    first, is_simulated = whole.anomalies[0], analysis.record.is_simulated
+    diagnose = partial(call_inspector, analysis.inspector.diagnose, returns=Diagnosis)
+    first, is_simulated = overall.anomalies[0], analysis.record.is_simulated
     verdicts = {
         name: add_diagnoses(one, analysis.history, diagnose, first, is_simulated=is_simulated)
         for name, one in analysis.verdicts.items()
@@ -139,17 +139,17 @@ def _write_report(
     record, history = analysis.record, analysis.history
     events = without_calls(analysis.events)
     observations = read_observations(run.observations)
-    life = life_of(
+    timeline = build_timeline(
         [f"n{number}" for number in range(record.options.nodes)],
-        analysis.life,
+        analysis.timeline,
         events=events,
         faults=history.faults,
         polls=read_polls(run.polls) if run.polls.exists() else (),
         observations=observations,
     )
     logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
-    turns = [at for fault in history.faults for at in (fault.began, fault.ended)]
-    turns += [event.time for event in events if isinstance(event, NodeDied)]
+    fault_times = [at for fault in history.faults for at in (fault.began, fault.ended)]
+    fault_times += [event.time for event in events if isinstance(event, NodeDied)]
     page = render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
@@ -158,9 +158,9 @@ def _write_report(
             verdict=analysis.verdict,
             checks=tuple(CheckResult(*item) for item in analysis.verdicts.items()),
             history=history,
-            cluster=life,
-            logs=logs.around(_violated(analysis), turns or [0]),
-            story=_story(run, analysis),
+            cluster=timeline,
+            logs=logs.around(_violation_times_ns(analysis), fault_times or [0]),
+            narrative=_narrative(run, analysis),
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
             metrics=analysis.metrics,
@@ -168,36 +168,40 @@ def _write_report(
             routes=routes,
         )
     )
-    with writing(run.report, ReportError):
-        replace_file(run.report, page.encode("utf-8", "xmlcharrefreplace"))
+    with wrap_os_errors(run.report, ReportError):
+        write_atomically(run.report, page.encode("utf-8", "xmlcharrefreplace"))
 
 
-def _story(run: RunDirectory, analysis: Analysis) -> Story | None:
+def _narrative(run: RunDirectory, analysis: Analysis) -> Narrative | None:
     if not isinstance(verdict := analysis.verdict, Invalid):
         return None
     try:
-        story = story_of(
+        narrative = narrative_of(
             verdict.anomalies[0], run, analysis.history, analysis.events, analysis.traces
         )
     except HistoryError:  # The record of messages is damaged, as the report says elsewhere.
         return None
-    return story and abridged(story)
+    return narrative and abridged(narrative)
 
 
 def messages_of(analysis: Analysis) -> Messages:
     """Return the messages that were sent near the violations of a run, or else near its faults."""
-    near = _violated(analysis) or dict.fromkeys(fault.began for fault in analysis.history.faults)
-    return ask(analysis.inspector.messages, list(near)[:MOMENTS_MAX], kind=Messages)
+    times_ns = _violation_times_ns(analysis) or dict.fromkeys(
+        fault.began for fault in analysis.history.faults
+    )
+    return call_inspector(
+        analysis.inspector.messages, list(times_ns)[:FOCUS_TIMES_MAX], returns=Messages
+    )
 
 
-def _violated(analysis: Analysis) -> list[int]:
+def _violation_times_ns(analysis: Analysis) -> list[int]:
     """Return the first few moments at which violations showed, or else began."""
     verdict = analysis.verdict
     found = verdict.anomalies if isinstance(verdict, Invalid) else ()
     spans = [span_of(anomaly, analysis.history) for anomaly in found]
     known = [span for span in spans if span is not None]
-    moments = dict.fromkeys([*(each.at for each in known), *(each.began for each in known)])
-    return list(moments)[:MOMENTS_MAX]
+    times_ns = dict.fromkeys([*(each.at_ns for each in known), *(each.began_ns for each in known)])
+    return list(times_ns)[:FOCUS_TIMES_MAX]
 
 
 def _configuration(record: RunRecord) -> dict[str, str]:

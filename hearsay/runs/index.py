@@ -21,28 +21,28 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json
 from hearsay.base.wall_clock import utc_now
-from hearsay.nemesis.kinds import is_usual, variants_of, without_variant
+from hearsay.nemesis.kinds import is_default_variant, variants_of, without_variant
 from hearsay.runs.store import CAMPAIGNS, SCHEDULES, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
-LAYOUT: Final = 6
+SCHEMA_VERSION: Final = 6
 """The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
-NOT_JUDGED: Final = "not judged"
+UNCHECKED: Final = "not judged"
 UNREADABLE: Final = "unreadable"
-WORDS: Final = ("valid", "invalid", "inconclusive", NOT_JUDGED, UNREADABLE)
+VERDICTS: Final = ("valid", "invalid", "inconclusive", UNCHECKED, UNREADABLE)
 """The possible values of ``RunSummary.verdict``."""
 
 _RACY_NS: Final = 2_000_000_000
 """A folder's mtime is not trusted if it is this recent: a second change may get the same mtime."""
 
-_BLOCK: Final = 512
+_BLOCK_BYTES: Final = 512
 """The unit of ``st_blocks``, in bytes."""
 
-_BUSY_SECONDS: Final = 30.0
-_MANY: Final = 500
+_BUSY_TIMEOUT_S: Final = 30.0
+_BATCH_SIZE: Final = 500
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,7 +51,7 @@ class RunSummary:
 
     Attributes:
         name: The run's place below the store: "register/20261128T101010Z-7".
-        verdict: One of ``WORDS``.
+        verdict: One of ``VERDICTS``.
         sentence: The verdict as a sentence, or why the run cannot be read.
         description: The same without the word for the verdict.
         found: "checker: kind" for each kind of anomaly.
@@ -109,29 +109,29 @@ class RunFilter:
     text: str | None = None
 
 
-EVERYTHING: Final = RunFilter()
+ALL_RUNS: Final = RunFilter()
 
 
-class _Kind(Struct, frozen=True):
+class _StoredAnomaly(Struct, frozen=True):
     kind: str
 
 
-class _Checked(Struct, frozen=True):
+class _StoredCheck(Struct, frozen=True):
     checker: str
-    anomalies: tuple[_Kind, ...] = ()
+    anomalies: tuple[_StoredAnomaly, ...] = ()
 
 
-class _Judgement(Struct, frozen=True):
+class _StoredResult(Struct, frozen=True):
     """The parts of ``verdict.json`` that the index stores."""
 
     verdict: str
     sentence: str
     description: str = ""
-    checkers: tuple[_Checked, ...] = ()
+    checkers: tuple[_StoredCheck, ...] = ()
 
 
 _COLUMNS: Final = tuple(RunSummary.__dataclass_fields__)
-_TABLES: Final = f"""
+_SCHEMA: Final = f"""
 create table folder (name text primary key, changed integer not null);
 create table run ({", ".join(f"{name} not null" for name in _COLUMNS)},
     judged integer not null, primary key (name));
@@ -149,7 +149,7 @@ class RunIndex:
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self._database = _opened(root)
+        self._database = _connect(root)
 
     def close(self) -> None:
         self._database.close()
@@ -158,7 +158,7 @@ class RunIndex:
 
     def search(
         self,
-        which: RunFilter = EVERYTHING,
+        query: RunFilter = ALL_RUNS,
         *,
         limit: int = -1,
         offset: int = 0,
@@ -168,25 +168,25 @@ class RunIndex:
 
         If ``valid_last`` is set, valid runs come after all others.
         """
-        condition, values = _condition(which)
+        condition, values = _where_clause(query)
         first = "verdict = 'valid', " if valid_last else ""
         rows = self._database.execute(
             f"select {', '.join(_COLUMNS)} from run where {condition}"  # noqa: S608  No user input.
             f" order by {first}started desc, name desc limit ? offset ?",
             (*values, limit, offset),
         )
-        return [_summary(row) for row in rows]
+        return [_from_row(row) for row in rows]
 
-    def count(self, which: RunFilter = EVERYTHING) -> int:
-        condition, values = _condition(which)
+    def count(self, run_filter: RunFilter = ALL_RUNS) -> int:
+        condition, values = _where_clause(run_filter)
         query = f"select count(*) from run where {condition}"  # noqa: S608  No user input.
         return int(self._database.execute(query, values).fetchone()[0])
 
-    def size(self) -> int:
+    def size_bytes(self) -> int:
         """Return how many bytes all runs take on the disk."""
         return int(self._database.execute("select sum(size) from run").fetchone()[0] or 0)
 
-    def values(self, column: str) -> tuple[str, ...]:
+    def distinct(self, column: str) -> tuple[str, ...]:
         """Return the distinct non-empty values of ``column``, sorted."""
         assert column in _COLUMNS, column
         query = f"select distinct {column} from run where {column} != '' order by 1"  # noqa: S608
@@ -212,27 +212,27 @@ class RunIndex:
             # Locked from the start, so that two processes do not read the same directories.
             self._database.execute("begin immediate")
             with self._database:
-                return self._follow_folders(now_ns)
+                return self._sync_folders(now_ns)
         except sqlite3.Error as error:
             raise EnvironmentFailure(f"{self._root / FILE_NAME}: {error}") from error
 
-    def _follow_folders(self, now_ns: int) -> int:
+    def _sync_folders(self, now_ns: int) -> int:
         known = dict(self._database.execute("select name, changed from folder"))
-        there = _folders(self._root)
+        on_disk = _folder_mtimes(self._root)
         changed = 0
-        for name in known.keys() - there.keys():
+        for name in known.keys() - on_disk.keys():
             self._database.execute("delete from folder where name = ?", (name,))
-            changed += self._forget(self._rows_of(name))
-        for name, time in there.items():
-            if known.get(name) != time:
-                more, complete = self._follow(name)
+            changed += self._delete(self._rows_of(name))
+        for name, mtime_ns in on_disk.items():
+            if known.get(name) != mtime_ns:
+                more, complete = self._sync_folder(name)
                 changed += more
-                if complete and time < now_ns - _RACY_NS:
-                    row = (name, time)
+                if complete and mtime_ns < now_ns - _RACY_NS:
+                    row = (name, mtime_ns)
                     self._database.execute("insert or replace into folder values (?, ?)", row)
-        return changed + self._follow_unjudged()
+        return changed + self._sync_unchecked()
 
-    def _follow(self, folder: str) -> tuple[int, bool]:
+    def _sync_folder(self, folder: str) -> tuple[int, bool]:
         """Update the index to match the runs in ``folder``.
 
         Return the number of runs added, updated or removed, and a flag. The flag is false if a
@@ -244,15 +244,15 @@ class RunIndex:
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
             name = f"{folder}/{entry.name}"
-            judged = known.pop(name, None)
-            if judged is None and not Path(entry.path, "run.json").is_file():
+            mtime_ns = known.pop(name, None)
+            if mtime_ns is None and not Path(entry.path, "run.json").is_file():
                 complete = False
-            elif judged != _judged_at(entry.path):
+            elif mtime_ns != _verdict_mtime_ns(entry.path):
                 fresh.append(name)
-        changed += self._forget(known)
-        return changed + self._read(fresh), complete
+        changed += self._delete(known)
+        return changed + self._upsert(fresh), complete
 
-    def _follow_unjudged(self) -> int:
+    def _sync_unchecked(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
 
         Normally ``RunStore.record_verdict`` touches the run's folder, and the new mtime triggers a
@@ -261,63 +261,63 @@ class RunIndex:
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
-        return self._read([name for name in names if _judged_at(f"{self._root}/{name}")])
+        return self._upsert([name for name in names if _verdict_mtime_ns(f"{self._root}/{name}")])
 
     def _rows_of(self, folder: str) -> dict[str, int]:
         query = "select name, judged from run where name > ? and name < ?"
         # "0" follows "/" in ASCII, so this range is all names that begin with ``folder/``.
         return dict(self._database.execute(query, (f"{folder}/", f"{folder}0")))
 
-    def _read(self, names: list[str]) -> int:
-        marks = ", ".join("?" for _ in range(len(_COLUMNS) + 1))
-        for start in range(0, len(names), _MANY):
-            rows = [_row(self._root, name) for name in names[start : start + _MANY]]
-            statement = f"insert or replace into run values ({marks})"  # noqa: S608  No user input.
+    def _upsert(self, names: list[str]) -> int:
+        placeholders = ", ".join("?" for _ in range(len(_COLUMNS) + 1))
+        for start in range(0, len(names), _BATCH_SIZE):
+            rows = [_row(self._root, name) for name in names[start : start + _BATCH_SIZE]]
+            statement = f"insert or replace into run values ({placeholders})"  # noqa: S608  No user input.
             self._database.executemany(statement, rows)
         return len(names)
 
-    def _forget(self, names: Iterable[str]) -> int:
+    def _delete(self, names: Iterable[str]) -> int:
         gone = [(name,) for name in names]
         self._database.executemany("delete from run where name = ?", gone)
         return len(gone)
 
 
-def _opened(root: Path) -> sqlite3.Connection:
+def _connect(root: Path) -> sqlite3.Connection:
     """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
     if may_write and not path.is_symlink():
         for attempt in (1, 2):
             try:
-                return _laid_out(
-                    sqlite3.connect(path, timeout=_BUSY_SECONDS, check_same_thread=False)
+                return _ensure_schema(
+                    sqlite3.connect(path, timeout=_BUSY_TIMEOUT_S, check_same_thread=False)
                 )
             except sqlite3.OperationalError:
                 break
             except sqlite3.DatabaseError:
                 if attempt == 1:
                     path.unlink(missing_ok=True)
-    return _laid_out(sqlite3.connect(":memory:", check_same_thread=False))
+    return _ensure_schema(sqlite3.connect(":memory:", check_same_thread=False))
 
 
-def _laid_out(database: sqlite3.Connection) -> sqlite3.Connection:
+def _ensure_schema(database: sqlite3.Connection) -> sqlite3.Connection:
     try:
         with database:
-            if database.execute("pragma user_version").fetchone()[0] != LAYOUT:
+            if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
                 database.execute("begin immediate")
-                if database.execute("pragma user_version").fetchone()[0] != LAYOUT:
+                if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
                     for table in ("folder", "run"):
                         database.execute(f"drop table if exists {table}")
-                    for statement in filter(str.strip, _TABLES.split(";")):
+                    for statement in filter(str.strip, _SCHEMA.split(";")):
                         database.execute(statement)
-                    database.execute(f"pragma user_version = {LAYOUT}")
+                    database.execute(f"pragma user_version = {SCHEMA_VERSION}")
     except sqlite3.Error:
         database.close()
         raise
     return database
 
 
-def _folders(root: Path) -> dict[str, int]:
+def _folder_mtimes(root: Path) -> dict[str, int]:
     """Return the folders that may hold runs, by name, with their modification times."""
     try:
         entries = list(os.scandir(root))
@@ -332,7 +332,7 @@ def _folders(root: Path) -> dict[str, int]:
     }
 
 
-def _judged_at(run: str) -> int:
+def _verdict_mtime_ns(run: str) -> int:
     """Return the mtime of the run's ``verdict.json`` in nanoseconds, or 0 if there is no such file.
 
     This is called for many runs, so it uses ``os.stat``, which is faster than ``Path.stat``.
@@ -345,17 +345,17 @@ def _judged_at(run: str) -> int:
 
 def _row(root: Path, name: str) -> tuple[object, ...]:
     run = RunDirectory(root / name)
-    judged = _judged_at(str(run.path))
+    mtime_ns = _verdict_mtime_ns(str(run.path))
     summary = _read_summary(run, name)
-    return (*(_stored(getattr(summary, column)) for column in _COLUMNS), judged)
+    return (*(_to_sql(getattr(summary, column)) for column in _COLUMNS), mtime_ns)
 
 
 def _read_summary(run: RunDirectory, name: str) -> RunSummary:
     folder = name.partition("/")[0]
-    size = sum(file.st_blocks * _BLOCK for file in run.files())
+    size_bytes = sum(file.st_blocks * _BLOCK_BYTES for file in run.file_stats())
     try:
         record = run.read_record()
-        judgement = _read_judgement(run)
+        result = _read_result(run)
     except BadInput as error:
         return RunSummary(
             name=name,
@@ -372,7 +372,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             description=str(error),
             found=(),
             campaign="",
-            size=size,
+            size=size_bytes,
         )
     options = record.options
     return RunSummary(
@@ -386,27 +386,27 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         system="" if options.system == BUILT_IN else options.system,
         bug=options.bug or "",
         simulated=record.is_simulated,
-        verdict=judgement.verdict,
-        sentence=judgement.sentence,
-        description=judgement.description or judgement.sentence,  # Older runs have none.
-        found=_found(judgement.checkers),
+        verdict=result.verdict,
+        sentence=result.sentence,
+        description=result.description or result.sentence,  # Older runs have none.
+        found=_anomaly_labels(result.checkers),
         campaign=record.campaign,
-        size=size,
+        size=size_bytes,
     )
 
 
-def _read_judgement(run: RunDirectory) -> _Judgement:
+def _read_result(run: RunDirectory) -> _StoredResult:
     if not run.verdict.exists():
-        return _Judgement(verdict=NOT_JUDGED, sentence="")
-    return read_json(run.verdict, _Judgement)
+        return _StoredResult(verdict=UNCHECKED, sentence="")
+    return read_json(run.verdict, _StoredResult)
 
 
-def _found(checkers: tuple[_Checked, ...]) -> tuple[str, ...]:
+def _anomaly_labels(checkers: tuple[_StoredCheck, ...]) -> tuple[str, ...]:
     named = (f"{one.checker}: {anomaly.kind}" for one in checkers for anomaly in one.anomalies)
     return tuple(dict.fromkeys(named))
 
 
-def _stored(value: object) -> object:
+def _to_sql(value: object) -> object:
     """Convert a field to its SQLite value: a tuple becomes text, other values stay as they are.
 
     Each element gets a newline on both sides, so that SQL's ``instr`` can match whole elements.
@@ -414,7 +414,7 @@ def _stored(value: object) -> object:
     return "\n".join(("", *map(str, value), "")) if isinstance(value, tuple) else value
 
 
-def _summary(row: Iterable[object]) -> RunSummary:
+def _from_row(row: Iterable[object]) -> RunSummary:
     values = dict(zip(_COLUMNS, row, strict=True))
     for column in ("faults", "found"):
         values[column] = tuple(filter(None, str(values[column]).split("\n")))
@@ -422,45 +422,47 @@ def _summary(row: Iterable[object]) -> RunSummary:
     return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
 
 
-def _condition(which: RunFilter) -> tuple[str, tuple[str, ...]]:
-    parts = list(_conditions(which))
+def _where_clause(query: RunFilter) -> tuple[str, tuple[str, ...]]:
+    parts = list(_conditions(query))
     return " and ".join(part for part, _ in parts) or "1", tuple(v for _, vs in parts for v in vs)
 
 
-def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _conditions(query: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
     for column in ("verdict", "campaign"):
-        if (value := getattr(which, column)) is not None:
+        if (value := getattr(query, column)) is not None:
             yield f"{column} = ?", (value,)
-    if which.system == BUILT_IN:
+    if query.system == BUILT_IN:
         yield "system = '' and verdict != ?", (UNREADABLE,)
-    elif which.system is not None:
+    elif query.system is not None:
         # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
-        name = f"/{which.system.lstrip('./')}"
+        name = f"/{query.system.lstrip('./')}"
         has = "instr('/' || system || ':', ?)"
         yield f"({has} or {has})", (f"{name}:", f"{name}.py:")
-    if which.workload is not None:
-        aliases = [name for name, peer in PEERS.items() if peer.workload == which.workload]
-        yield f"workload in (?{', ?' * len(aliases)})", (which.workload, *aliases)
-    if which.bug == "none":
+    if query.workload is not None:
+        aliases = [
+            name for name, peer in WORKLOAD_ALIASES.items() if peer.workload == query.workload
+        ]
+        yield f"workload in (?{', ?' * len(aliases)})", (query.workload, *aliases)
+    if query.bug == "none":
         yield "bug = ''", ()
-    elif which.bug == "any":
+    elif query.bug == "any":
         yield "bug != ''", ()
-    elif which.bug is not None:
-        yield "bug = ?", (which.bug,)
-    if which.fault == "none":
-        yield "faults = ?", (str(_stored(())),)
-    elif which.fault is not None:
-        kind = [without_variant(which.fault)] if is_usual(which.fault) else []
-        names = [which.fault, *variants_of(which.fault), *kind]
+    elif query.bug is not None:
+        yield "bug = ?", (query.bug,)
+    if query.fault == "none":
+        yield "faults = ?", (str(_to_sql(())),)
+    elif query.fault is not None:
+        kind = [without_variant(query.fault)] if is_default_variant(query.fault) else []
+        names = [query.fault, *variants_of(query.fault), *kind]
         any_of = " OR ".join(["instr(faults, ?)"] * len(names))
-        yield f"({any_of})", tuple(str(_stored((name,))) for name in names)
-    if which.since is not None:
-        yield "started >= ?", (which.since,)
-    if which.until is not None:
+        yield f"({any_of})", tuple(str(_to_sql((name,))) for name in names)
+    if query.since is not None:
+        yield "started >= ?", (query.since,)
+    if query.until is not None:
         # "~" sorts after everything that can follow in an ISO time, so ``until`` is inclusive.
-        yield "started < ?", (which.until + "~",)
-    if which.text is not None:
-        text = which.text.lower()
+        yield "started < ?", (query.until + "~",)
+    if query.text is not None:
+        text = query.text.lower()
         columns = ("name", "sentence", "found", "system", "bug", "campaign")
         yield (
             "(" + " or ".join(f"instr(lower({column}), ?)" for column in columns) + ")",

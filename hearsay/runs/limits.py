@@ -13,7 +13,7 @@ from typing import Final
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import did_you_mean
-from hearsay.histories.quantities import by_number
+from hearsay.histories.quantities import natural_key
 from hearsay.runs.option_types import DAY_S, AllowedRange
 from hearsay.runs.options import OPTIONS
 
@@ -34,7 +34,7 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "failures": AllowedRange(1, SEEDS_MAX),
     "runs": AllowedRange(1, SEEDS_MAX),
     "until": AllowedRange(0, 7 * DAY_S, " seconds"),
-    "budget": AllowedRange(0, 365 * DAY_S, " seconds", above=True),
+    "budget": AllowedRange(0, 365 * DAY_S, " seconds", exclusive_min=True),
     "staleness-max": AllowedRange(0, 365 * DAY_S, " seconds"),
     "within": AllowedRange(0, _INTEGER_MAX, " ms"),
     "first": AllowedRange(0, _INTEGER_MAX),
@@ -44,12 +44,12 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "port": AllowedRange(0, 65_535),
     "gateway-port": AllowedRange(0, 65_535),
 }
-_OTHER: Final = AllowedRange(-_INTEGER_MAX - 1, _INTEGER_MAX)
+_DEFAULT_RANGE: Final = AllowedRange(-_INTEGER_MAX - 1, _INTEGER_MAX)
 
 
 def check_number(name: str, value: float) -> None:
     """Raise ``BadInput`` if ``value`` is out of range for the option called ``name``."""
-    problem = LIMITS.get(name, _OTHER).problem(value)
+    problem = LIMITS.get(name, _DEFAULT_RANGE).problem(value)
     if problem is not None:
         raise BadOption(f"--{name}", problem)
 
@@ -66,7 +66,7 @@ def read_duration(name: str, value: object) -> float:
         raise BadOption(f"--{name}", str(error)) from error
 
 
-def not_a_bug(name: str, known: Iterable[str]) -> str:
+def unknown_bug_message(name: str, known: Iterable[str]) -> str:
     """Return the error message for an unknown bug, without listing the many known ones."""
     advice = f"{did_you_mean(name, known)} 'hearsay run --bug list' shows all"
     return f"{name!r} is not a known bug; {advice.lstrip()}"
@@ -76,17 +76,17 @@ def require_known(option: str, wanted: Sequence[object], known: Iterable[object]
     """Raise ``BadInput``, naming ``option``, if a value in ``wanted`` is not in ``known``."""
     if not wanted:
         return
-    names = sorted(set(map(str, known)), key=by_number)
+    names = sorted(set(map(str, known)), key=natural_key)
     for name in map(str, wanted):
         if name not in names:
             more = f" and {len(names) - _NAMES_MAX:,} more" if len(names) > _NAMES_MAX else ""
-            question = did_you_mean(name, names)
-            lead = f"; {question} There are" if question else ", only"
-            there = f"{lead} {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
-            raise BadOption(option, f"there is no {name!r}{there}")
+            suggestion = did_you_mean(name, names)
+            lead = f"; {suggestion} There are" if suggestion else ", only"
+            choices = f"{lead} {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
+            raise BadOption(option, f"there is no {name!r}{choices}")
 
 
-def seeds_of(text: str) -> range:
+def parse_seeds(text: str) -> range:
     """Parse a range of seeds, "A..B" (inclusive), or a single seed, "A".
 
     Raises:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.durations import parse_duration, whole_duration
+from hearsay.base.durations import parse_duration, parse_whole_duration
 from hearsay.base.errors import BadInput, BadOption
 
 NODES_MAX: Final = 50
@@ -19,29 +19,31 @@ DAY_S: Final = 24 * 3600
 
 @dataclass(frozen=True, slots=True)
 class AllowedRange:
-    """The allowed range of a number: ``least`` to ``most``, both included.
+    """The allowed range of a number: ``minimum`` to ``maximum``, both included.
 
-    ``above`` excludes ``least`` itself.  ``unit`` follows the number in messages.
+    ``exclusive_min`` excludes ``minimum`` itself.  ``unit`` follows the number in messages.
     """
 
-    least: float
-    most: float
+    minimum: float
+    maximum: float
     unit: str = ""
-    above: bool = False
+    exclusive_min: bool = False
 
     def problem(self, value: int | float) -> str | None:
         """Return what is wrong with ``value``, or ``None``."""
         if not isinstance(value, int) and not math.isfinite(value):
             return f"{value} is not a finite number"
         shown = str(value) if isinstance(value, int) else f"{value:g}"
-        if self.least <= value <= self.most and not (self.above and value == self.least):
+        if self.minimum <= value <= self.maximum and not (
+            self.exclusive_min and value == self.minimum
+        ):
             return None
-        if self.most <= NODES_MAX:
-            return f"{shown} is not between {self.least:g} and {self.most:g}"
-        if value > self.least:
-            return f"{shown} is more than {self.most:,}{self.unit}"
-        rule = "more than" if self.above else "at least"
-        return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
+        if self.maximum <= NODES_MAX:
+            return f"{shown} is not between {self.minimum:g} and {self.maximum:g}"
+        if value > self.minimum:
+            return f"{shown} is more than {self.maximum:,}{self.unit}"
+        rule = "more than" if self.exclusive_min else "at least"
+        return f"{shown} is too small; it must be {rule} {self.minimum:g}{self.unit}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,12 +51,12 @@ class OptionParser:
     """Converts what users give for an option to the value of its field.
 
     Attributes:
-        typed_as: The type in which users give the option, such as ``str`` for a list of faults.
+        input_type: The type in which users give the option, such as ``str`` for a list of faults.
         parse: Takes the option's flag, its value, and the other given options by their fields.
             It raises ``BadInput``, naming the flag.
     """
 
-    typed_as: Any
+    input_type: Any
     parse: Callable[[str, Any, Mapping[str, Any]], Any]
 
 
@@ -75,12 +77,12 @@ def _seconds(flag: str, value: object, _others: object) -> float:
 
 def _milliseconds(flag: str, value: object, _others: object) -> int:
     try:
-        return whole_duration(value, "ms")
+        return parse_whole_duration(value, "ms")
     except BadInput as error:
         raise BadOption(flag, str(error)) from error
 
 
-def _count_clients(flag: str, value: object, others: Mapping[str, Any]) -> Any:
+def _parse_concurrency(flag: str, value: object, others: Mapping[str, Any]) -> Any:
     """Parse a number of clients, "8", or a number for each of the nodes, "2n"."""
     if not isinstance(value, str):
         return convert_value(flag, value, int)
@@ -93,7 +95,7 @@ def _count_clients(flag: str, value: object, others: Mapping[str, Any]) -> Any:
     return int(found[1]) * nodes
 
 
-def _kinds(flag: str, value: object, _others: object) -> Any:
+def _parse_fault_kinds(flag: str, value: object, _others: object) -> Any:
     """Parse a comma-separated list of fault kinds; "none" gives an empty tuple.
 
     Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
@@ -121,7 +123,7 @@ def _assignments(flag: str, value: Any, _others: object) -> list[str]:
     return texts
 
 
-def _named_values(flag: str, value: object, others: object) -> dict[str, str]:
+def _parse_assignments(flag: str, value: object, others: object) -> dict[str, str]:
     """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
     settings: dict[str, str] = {}
     for text in _assignments(flag, value, others):
@@ -136,7 +138,7 @@ def _named_values(flag: str, value: object, others: object) -> dict[str, str]:
 
 SECONDS: Final = OptionParser(float | str, _seconds)
 MILLISECONDS: Final = OptionParser(float | str, _milliseconds)
-CLIENT_COUNT: Final = OptionParser(int | str, _count_clients)
-FAULT_LIST: Final = OptionParser(str, _kinds)
+CLIENT_COUNT: Final = OptionParser(int | str, _parse_concurrency)
+FAULT_LIST: Final = OptionParser(str, _parse_fault_kinds)
 ASSIGNMENTS: Final = OptionParser(list[str], _assignments)
-NAMED_VALUES: Final = OptionParser(list[str], _named_values)
+NAMED_VALUES: Final = OptionParser(list[str], _parse_assignments)

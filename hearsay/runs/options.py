@@ -15,7 +15,7 @@ from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.runs.option_types import (
     ASSIGNMENTS,
     CLIENT_COUNT,
@@ -30,7 +30,7 @@ from hearsay.runs.option_types import (
     convert_value,
 )
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 DURATION: Final = "DURATION"
 """The metavar of options that take "30s" or "5m"."""
@@ -92,9 +92,9 @@ class RunOption:
         return (self.identifier, self.plural) if self.plural else (self.identifier,)
 
     @property
-    def typed_as(self) -> Any:
+    def input_type(self) -> Any:
         """Return the type in which users give the option, such as ``str`` for a list of faults."""
-        return self.type if self.parser is None else self.parser.typed_as
+        return self.type if self.parser is None else self.parser.input_type
 
     def parse(self, value: object, others: GivenOptions) -> Any:
         """Convert a value that the user gave beside ``others``; raise ``BadInput`` if wrong."""
@@ -230,7 +230,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             only_live=True,
             group=FAULTS,
             parser=SECONDS,
-            allowed=AllowedRange(0, DAY_S, " seconds", above=True),
+            allowed=AllowedRange(0, DAY_S, " seconds", exclusive_min=True),
         ),
     ] = None
     schedule: Annotated[
@@ -250,7 +250,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             unit=" s",
             metavar=DURATION,
             parser=SECONDS,
-            allowed=AllowedRange(0, 7 * DAY_S, " seconds", above=True),
+            allowed=AllowedRange(0, 7 * DAY_S, " seconds", exclusive_min=True),
         ),
     ] = 30.0
     concurrency: Annotated[
@@ -272,7 +272,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             unit=" operations a second",
             group=CLIENTS,
             metavar="N",
-            allowed=AllowedRange(0, 1_000_000, " operations a second", above=True),
+            allowed=AllowedRange(0, 1_000_000, " operations a second", exclusive_min=True),
         ),
     ] = 100.0
     operation_timeout_ms: Annotated[
@@ -349,20 +349,20 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     Before the earliest of these times, the run is identical to one without branches.
     """
 
-    def stream(self, *path: str) -> random.Random:
+    def rng(self, *path: str) -> random.Random:
         """Return the independent random generator named by ``path``, such as ("workload",)."""
-        return derive(self.seed, *path)
+        return derive_rng(self.seed, *path)
 
-    def command(self, spelled: Collection[str] = ()) -> str:
+    def command(self, explicit: Collection[str] = ()) -> str:
         """Return the ``hearsay run`` command for these options, omitting default values.
 
-        The options whose names are in ``spelled`` stand there whatever their values are.
+        The options whose names are in ``explicit`` stand there whatever their values are.
         """
         chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
         given = {
             option.field: value
             for option, value in chosen
-            if value != option.default or option.name in spelled
+            if value != option.default or option.name in explicit
         }
         if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
@@ -370,7 +370,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         return shlex.join(("hearsay", "run", *as_arguments(given)))
 
 
-def _declared() -> Iterator[RunOption]:
+def _declared_options() -> Iterator[RunOption]:
     hints = get_type_hints(RunOptions, include_extras=True)
     for field in structs.fields(RunOptions):
         for option in getattr(hints[field.name], "__metadata__", ()):
@@ -383,17 +383,19 @@ def _declared() -> Iterator[RunOption]:
             )
 
 
-OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _declared()}
+OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _declared_options()}
 """All options by name, in the order in which ``--help`` lists them."""
 
 
-def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
+def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     """Yield the options that are set, each with its value as people would type it."""
-    place = given.get("workload_place")
-    if place is not None and not place.endswith("]"):  # A system finds its own by their names.
-        given = {**given, "workload": place}
-    if (alias := given.get("workload_alias") or "") in PEERS:
-        preset = PEERS[alias].settings
+    import_path = given.get("workload_place")
+    if import_path is not None and not import_path.endswith(
+        "]"
+    ):  # A system finds its own by their names.
+        given = {**given, "workload": import_path}
+    if (alias := given.get("workload_alias") or "") in WORKLOAD_ALIASES:
+        preset = WORKLOAD_ALIASES[alias].settings
         all_set = given.get("workload_options", {})
         others = {name: value for name, value in all_set.items() if preset.get(name) != value}
         given = {**given, "workload": alias, "workload_options": others}
@@ -410,7 +412,7 @@ def spell_options(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
 
 def as_arguments(given: GivenOptions) -> Iterator[str]:
     """Yield the command-line arguments that set these options."""
-    for option, value in spell_options(given):
+    for option, value in option_strings(given):
         yield f"--{option.name}"
         if option.type is not bool:
             yield value

@@ -7,32 +7,32 @@ from types import NoneType
 from typing import Any, Final, get_args
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.loading import names_code
+from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.metrics import MSGS_PER_OP
 from hearsay.machine.settings import machine_settings
-from hearsay.runs.limits import OPERATIONS_MAX, check_number, not_a_bug
+from hearsay.runs.limits import OPERATIONS_MAX, check_number, unknown_bug_message
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import (
-    absolute,
+    absolute_import_path,
     load_workload,
-    settings_of,
+    parse_workload_options,
 )
 from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
 from hearsay.workloads.options import Setting
-from hearsay.workloads.peers import meant_by
+from hearsay.workloads.peers import resolve_alias
 
-READS: Final = ("linearizable", "local", "lease", "mixed")
+READ_MODES: Final = ("linearizable", "local", "lease", "mixed")
 
 
-def read_options(typed: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
+def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
     """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
 
     Args:
-        typed: The values that the user gave, by the option's name in Python; ``None`` means that an
+        raw: The values that the user gave, by the option's name in Python; ``None`` means that an
             option is not set.  An option that is text on the command line may be given as text or
             as a value: ``"kill,pause"`` or ``("kill", "pause")``.  Other tools' names for
             workloads, such as Maelstrom's, are accepted as aliases.
@@ -42,42 +42,42 @@ def read_options(typed: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) ->
     """
     known = {name: one for one in OPTIONS.values() for name in one.spellings}
     given: dict[str, Any] = {}
-    for name, value in typed.items():
+    for name, value in raw.items():
         if name not in known:
-            there = sorted(one.identifier for one in OPTIONS.values())
-            raise BadInput(f"option {not_one_of(name, there)}")
+            choices = sorted(one.identifier for one in OPTIONS.values())
+            raise BadInput(f"option {not_one_of(name, choices)}")
         is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
         if not is_default:
             given[known[name].field] = value
     chosen: str | Workload | None = given.get("workload")
     preset: Mapping[str, Setting] = {}
-    if isinstance(chosen, str) and not names_code(chosen):
-        peer = meant_by(chosen, is_foreign=False)
+    if isinstance(chosen, str) and not is_import_path(chosen):
+        peer = resolve_alias(chosen, is_foreign=False)
         if peer.workload != chosen:
             given["workload_alias"] = chosen
         given["workload"] = chosen = peer.workload
         preset = peer.settings
     elif isinstance(chosen, str):
-        given["workload_place"] = absolute(chosen)
-        chosen = load_workload(given["workload_place"], settings_in(typed), objects)
+        given["workload_place"] = absolute_import_path(chosen)
+        chosen = load_workload(given["workload_place"], parse_system_settings(raw), objects)
         given["workload"] = chosen.name
     for option in OPTIONS.values():
         if option.field in given:
             given[option.field] = option.parse(given[option.field], given)
     if "workload_options" in given:  # Only the workload knows the types of its options.
-        given["workload_options"] = settings_of(chosen, given["workload_options"])
+        given["workload_options"] = parse_workload_options(chosen, given["workload_options"])
     if preset:
         given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
 
 
-def settings_in(typed: Mapping[str, Any]) -> dict[str, str]:
-    """Return the settings of the system among options as ``read_options`` takes them."""
-    settings: dict[str, str] = OPTIONS["set"].parse(typed.get("set") or (), {})
+def parse_system_settings(raw: Mapping[str, Any]) -> dict[str, str]:
+    """Return the settings of the system among options as ``parse_options`` takes them."""
+    settings: dict[str, str] = OPTIONS["set"].parse(raw.get("set") or (), {})
     return settings
 
 
-def check_options(options: RunOptions) -> None:
+def validate_options(options: RunOptions) -> None:
     """Raise ``BadInput`` if an option is out of range or names something unknown.
 
     The system, the workload and the faults are checked when they are loaded.
@@ -94,10 +94,10 @@ def check_options(options: RunOptions) -> None:
             f"{calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
             " lower --rate or --time",
         )
-    if options.reads not in READS:
-        raise BadOption("--reads", not_one_of(options.reads, READS))
+    if options.reads not in READ_MODES:
+        raise BadOption("--reads", not_one_of(options.reads, READ_MODES))
     if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
-        raise BadOption("--bug", not_a_bug(options.bug, bugs))
+        raise BadOption("--bug", unknown_bug_message(options.bug, bugs))
     if options.machine and not options.deterministic:
         raise BadOption("--machine", "only a deterministic run has one; add --deterministic")
     machine_settings(options.machine, options.seed)

@@ -9,25 +9,25 @@ from typing import Final
 
 import msgspec
 
-from hearsay.base.loading import names_code
+from hearsay.base.loading import is_import_path
 from hearsay.base.wall_clock import utc_now
 from hearsay.runs.options import RunOptions
-from hearsay.runs.project import repository
+from hearsay.runs.project import repository_root
 from hearsay.runs.record import RunRecord, Script
-from hearsay.runs.workload_file import absolute
+from hearsay.runs.workload_file import absolute_import_path
 
 _PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
 _ROOT: Final = Path(__file__).parents[2]
 """The checkout of Hearsay, or the directory in which it is installed."""
 
 
-def record_of(
+def new_record(
     options: RunOptions,
     command: str,
     arguments: tuple[str, ...],
     clock_origin_ns: int,
     *,
-    world: object = None,
+    simulation: object = None,
     script: Script | None = None,
     campaign: str = "",
 ) -> RunRecord:
@@ -38,18 +38,20 @@ def record_of(
         arguments=arguments,
         started=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
         versions={name: metadata.version(name) for name in _PACKAGES},
-        commit=commit(),
+        commit=git_commit(),
         clock_origin_ns=clock_origin_ns,
-        world=msgspec.to_builtins(world, str_keys=True),
+        world=msgspec.to_builtins(simulation, str_keys=True),
         script=script,
         campaign=campaign,
-        system_place=absolute(options.system, "system") if names_code(options.system) else "",
+        system_place=absolute_import_path(options.system, "system")
+        if is_import_path(options.system)
+        else "",
         folder=str(Path.cwd()),
-        repository=str(repository() or ""),
+        repository=str(repository_root() or ""),
     )
 
 
-def commit() -> str | None:
+def git_commit() -> str | None:
     """Return the commit of the running code, followed by "+" if files have changed since.
 
     Return ``None`` if Hearsay is installed as a package, and so has no git repository of its own.
@@ -58,7 +60,7 @@ def commit() -> str | None:
         return None
     command = ["git", "-C", str(_ROOT), "describe", "--always", "--abbrev=12", "--dirty=+"]
     try:
-        said = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  A fixed command.
+        result = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  A fixed command.
     except OSError:
         return None
-    return said.stdout.strip() or None
+    return result.stdout.strip() or None

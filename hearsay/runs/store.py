@@ -28,11 +28,11 @@ import msgspec
 
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import read_json, replace_file, writing
+from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.messages import MESSAGES_FILE
-from hearsay.histories.quantities import by_number
+from hearsay.histories.quantities import natural_key
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
@@ -47,7 +47,7 @@ CAMPAIGNS = "campaigns"
 SCHEDULES = "schedules"
 """Its subdirectory for schedules. All other subdirectories are named after workloads."""
 
-FREE_MIN: Final = 32 << 20
+FREE_BYTES_MIN: Final = 32 << 20
 """A run needs at least this much free space on the disk, in bytes."""
 
 
@@ -57,7 +57,7 @@ class RunDirectory:
 
     Attributes:
         is_trusted: True if the code that its record names may be loaded: this command has made the
-            run, or ``project.in_project`` has examined it.
+            run, or ``project.resolve_in_project`` has examined it.
         local_options: The options that replace those of its record in this checkout, if any.
     """
 
@@ -132,35 +132,35 @@ class RunDirectory:
         return self.path / "nodes"
 
     @property
-    def seal(self) -> Path:
+    def trace_digests(self) -> Path:
         """Return the path of the file of trace checksums (see ``hearsay.runs.store``)."""
         return self.path / "traces.json"
 
     def traces(self) -> dict[str, Path]:
         """Return the path of each node's trace file, omitting nodes that wrote none."""
-        found = self._of_nodes("*/trace.jsonl")
+        found = self._glob_nodes("*/trace.jsonl")
         return {path.parent.name: path for path in found}
 
     def logs(self) -> dict[str, Path]:
         """Return the path of each node's log file, omitting nodes that have none."""
-        return {path.parent.name: path for path in self._of_nodes("*/server.log")}
+        return {path.parent.name: path for path in self._glob_nodes("*/server.log")}
 
     def partial_traces(self) -> dict[str, Path]:
         """Return the path of each ``Node.trace`` that was written to, by the name of its node."""
-        found = self._of_nodes("n*.jsonl")
+        found = self._glob_nodes("n*.jsonl")
         return {path.stem: path for path in found if path.stat().st_size}
 
-    def _of_nodes(self, pattern: str) -> list[Path]:
-        return sorted(self.nodes.glob(pattern), key=lambda path: by_number(str(path)))
+    def _glob_nodes(self, pattern: str) -> list[Path]:
+        return sorted(self.nodes.glob(pattern), key=lambda path: natural_key(str(path)))
 
-    def files(self) -> Iterator[os.stat_result]:
+    def file_stats(self) -> Iterator[os.stat_result]:
         """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""
         for folder, _, names in os.walk(self.path):
             for name in names:
                 with suppress(FileNotFoundError):
                     yield os.lstat(f"{folder}/{name}")
 
-    def is_ours(self) -> bool:
+    def is_hearsay_run(self) -> bool:
         """Return whether Hearsay made this folder: it is no link, and its ``run.json`` parses."""
         try:
             self.read_record()
@@ -168,10 +168,10 @@ class RunDirectory:
             return False
         return not any(path.is_symlink() for path in (self.record, self.path, self.path.parent))
 
-    def drop_data(self) -> None:
+    def delete_node_data(self) -> None:
         """Delete what the nodes of a user's system have written, but no log and nothing linked."""
         for node in _entries(self.nodes):
-            mounts.empty(node, but=list(node.glob("*.log")))
+            mounts.clear_directory(node, keep=list(node.glob("*.log")))
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
@@ -182,7 +182,7 @@ class RunDirectory:
 
     def write_record(self, record: RunRecord) -> None:
         """Write ``run.json``; raise ``OSError`` if that fails."""
-        replace_file(
+        write_atomically(
             self.record, msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"
         )
 
@@ -233,8 +233,8 @@ class RunStore:
         parent = self.root / record.options.workload
         try:
             self.make_folder(parent)
-            _require_room(parent)
-            run = RunDirectory(make_unique(parent, stem).resolve(), is_trusted=True)
+            _require_free_space(parent)
+            run = RunDirectory(make_unique_dir(parent, stem).resolve(), is_trusted=True)
             run.nodes.mkdir()
             run.write_record(record)
         except OSError as error:
@@ -252,9 +252,9 @@ class RunStore:
         """
         text = schedules.encode(schedule)
         file = self.root / SCHEDULES / f"{sha256(text).hexdigest()[:16]}.json"
-        with writing(file):
+        with wrap_os_errors(file):
             self.make_folder(file.parent)
-            replace_file(file, text)
+            write_atomically(file, text)
         return file
 
     def adopt(self, run: RunDirectory) -> RunDirectory:
@@ -266,33 +266,35 @@ class RunStore:
         parent = self.root / run.path.parent.name
         try:
             self.make_folder(parent)
-            place = make_unique(parent, run.path.name).resolve()
-            shutil.copytree(run.path, place, symlinks=True, dirs_exist_ok=True)
-            mounts.remove(run.path)
+            target = make_unique_dir(parent, run.path.name).resolve()
+            shutil.copytree(run.path, target, symlinks=True, dirs_exist_ok=True)
+            mounts.remove_tree(run.path)
         except OSError as error:
             raise EnvironmentFailure(
                 f"cannot move {run.path} into {self.root}: {error.strerror}"
             ) from error
-        moved = RunDirectory(place)
+        moved = RunDirectory(target)
         self._link(LATEST, moved)
         self._link(LATEST_FAILED, moved)
         return moved
 
-    def forget(self, run: RunDirectory) -> None:
+    def delete(self, run: RunDirectory) -> None:
         """Delete a run; if ``latest`` or ``latest-failed`` pointed to it, move the link.
 
         ``latest`` moves to the newest remaining run, and ``latest-failed`` to the newest failed
         one. A link is removed if there is no such run. A folder that is not ours is left alone.
         """
-        if not run.is_ours():
+        if not run.is_hearsay_run():
             return
-        mounts.remove(run.path)
+        mounts.remove_tree(run.path)
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
             if link.is_symlink() and not link.exists():
                 link.unlink(missing_ok=True)
-                left = filter(RunDirectory.is_ours, reversed(list(self.runs())))
-                newest = next((one for one in left if name == LATEST or one.has_failed()), None)
+                remaining = filter(RunDirectory.is_hearsay_run, reversed(list(self.runs())))
+                newest = next(
+                    (one for one in remaining if name == LATEST or one.has_failed()), None
+                )
                 if newest is not None:
                     self._link(name, newest)
 
@@ -323,9 +325,9 @@ class RunStore:
         if len(matches) == 1:
             return matches[0]
         problem = "no such run" if not matches else f"{len(matches)} runs have that name"
-        question = did_you_mean(name, (LATEST, LATEST_FAILED))
-        question = f"; {question}" if question and name not in (LATEST, LATEST_FAILED) else ""
-        raise BadInput(f"{name}: {problem} in {self.root} ('hearsay runs' lists all){question}")
+        suggestion = did_you_mean(name, (LATEST, LATEST_FAILED))
+        suggestion = f"; {suggestion}" if suggestion and name not in (LATEST, LATEST_FAILED) else ""
+        raise BadInput(f"{name}: {problem} in {self.root} ('hearsay runs' lists all){suggestion}")
 
     def runs(self) -> Iterator[RunDirectory]:
         """Yield every run, oldest first."""
@@ -352,17 +354,17 @@ def _entries(path: Path) -> list[Path]:
     return list(path.iterdir()) if _is_folder(path) else []
 
 
-def _require_room(folder: Path) -> None:
+def _require_free_space(folder: Path) -> None:
     """Raise ``EnvironmentFailure`` now if the disk is nearly full, rather than in mid-run."""
-    free = shutil.disk_usage(folder).free
-    if free < FREE_MIN:
+    free_bytes = shutil.disk_usage(folder).free
+    if free_bytes < FREE_BYTES_MIN:
         raise EnvironmentFailure(
-            f"no space left for runs in {folder}: only {free / 2**20:.1f} MiB are free, and a run"
-            f" needs {FREE_MIN >> 20}; 'hearsay runs --prune' deletes old runs"
+            f"no space left for runs in {folder}: only {free_bytes / 2**20:.1f} MiB are free, and a run"
+            f" needs {FREE_BYTES_MIN >> 20}; 'hearsay runs --prune' deletes old runs"
         )
 
 
-def make_unique(parent: Path, stem: str) -> Path:
+def make_unique_dir(parent: Path, stem: str) -> Path:
     """Create the folder ``stem`` in ``parent``, adding a number if the name is taken."""
     attempt = 1
     while True:

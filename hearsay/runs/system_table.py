@@ -18,7 +18,7 @@ BUILT_IN: Final = "gossip-raft"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Entry:
+class SystemEntry:
     """Where the parts of a system are found.
 
     Attributes:
@@ -55,35 +55,35 @@ class Entry:
     nodes_max: int | None = None
 
 
-SYSTEMS: Final[Mapping[str, Entry]] = {
-    "etcd": Entry(module="hearsay.system_under_test.databases.etcd"),
-    "etcd_lease": Entry(module="hearsay.system_under_test.databases.etcd_lease"),
-    "etcd_lock": Entry(module="hearsay.system_under_test.databases.etcd_lock"),
-    "galera": Entry(module="hearsay.system_under_test.databases.galera"),
-    "maelstrom": Entry(
+SYSTEMS: Final[Mapping[str, SystemEntry]] = {
+    "etcd": SystemEntry(module="hearsay.system_under_test.databases.etcd"),
+    "etcd_lease": SystemEntry(module="hearsay.system_under_test.databases.etcd_lease"),
+    "etcd_lock": SystemEntry(module="hearsay.system_under_test.databases.etcd_lock"),
+    "galera": SystemEntry(module="hearsay.system_under_test.databases.galera"),
+    "maelstrom": SystemEntry(
         module="hearsay.system_under_test.databases.maelstrom", has_one_workload=True
     ),
-    "mariadb": Entry(module="hearsay.system_under_test.databases.mariadb"),
-    "mongodb": Entry(module="hearsay.system_under_test.databases.mongodb"),
-    "nats": Entry(module="hearsay.system_under_test.databases.nats"),
-    "postgres": Entry(module="hearsay.system_under_test.databases.postgres"),
-    "postgres_failover": Entry(
+    "mariadb": SystemEntry(module="hearsay.system_under_test.databases.mariadb"),
+    "mongodb": SystemEntry(module="hearsay.system_under_test.databases.mongodb"),
+    "nats": SystemEntry(module="hearsay.system_under_test.databases.nats"),
+    "postgres": SystemEntry(module="hearsay.system_under_test.databases.postgres"),
+    "postgres_failover": SystemEntry(
         module="hearsay.system_under_test.databases.postgres_failover", needs_proxies=True
     ),
-    "pysyncobj": Entry(module="hearsay.system_under_test.databases.pysyncobj"),
-    "rabbitmq": Entry(module="hearsay.system_under_test.databases.rabbitmq"),
-    "redis": Entry(module="hearsay.system_under_test.databases.redis"),
-    "valkey_cluster": Entry(module="hearsay.system_under_test.databases.valkey_cluster"),
-    "zookeeper": Entry(module="hearsay.system_under_test.databases.zookeeper"),
-    BUILT_IN: Entry(
+    "pysyncobj": SystemEntry(module="hearsay.system_under_test.databases.pysyncobj"),
+    "rabbitmq": SystemEntry(module="hearsay.system_under_test.databases.rabbitmq"),
+    "redis": SystemEntry(module="hearsay.system_under_test.databases.redis"),
+    "valkey_cluster": SystemEntry(module="hearsay.system_under_test.databases.valkey_cluster"),
+    "zookeeper": SystemEntry(module="hearsay.system_under_test.databases.zookeeper"),
+    BUILT_IN: SystemEntry(
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
         simulator="hearsay.lab.simulator:RaftSimulator",
         simulate="hearsay.lab.simulator:run_seed",
-        simulated_faults="hearsay.lab.own_faults:SIMULATED",
+        simulated_faults="hearsay.lab.own_faults:SIMULATED_FAULTS",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         replay="hearsay.lab.cli.replay:replay_simulated",
-        futures="hearsay.lab.cli.continuations:try_futures",
+        futures="hearsay.lab.cli.continuations:run_continuations",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,

@@ -12,8 +12,8 @@ from typing import IO, Final
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
-from hearsay.histories.formats.source import file_of
-from hearsay.histories.formats.traces import traces_in
+from hearsay.histories.formats.source import find_history_file
+from hearsay.histories.formats.traces import find_traces
 
 # Read a history from standard input or another pipe.
 #
@@ -27,13 +27,13 @@ def is_pipe(path: Path) -> bool:
     return path == STANDARD_INPUT or path.is_fifo()
 
 
-def name_of_file(path: Path) -> str:
+def display_name(path: Path) -> str:
     """Return the name by which messages call ``path``."""
     return "standard input" if path == STANDARD_INPUT else str(path)
 
 
 @contextmanager
-def rereadable(path: Path) -> Iterator[Path]:
+def spool_if_pipe(path: Path) -> Iterator[Path]:
     """Yield ``path``, or a copy of it if it is a pipe.  Errors in the context name the original.
 
     Raises:
@@ -43,7 +43,7 @@ def rereadable(path: Path) -> Iterator[Path]:
     if not is_pipe(path):
         yield path
         return
-    name = name_of_file(path)
+    name = display_name(path)
     with NamedTemporaryFile(prefix="hearsay-") as copy:
         with nullcontext(_standard_input()) if path == STANDARD_INPUT else _open(path) as pipe:
             shutil.copyfileobj(pipe, copy)
@@ -90,9 +90,9 @@ def history_file(target: str, store: Path) -> Path | None:
     path = STANDARD_INPUT if target in STANDARD_INPUTS else Path(target)
     if path.is_file() or is_pipe(path):
         return path
-    is_run = any((place / "run.json").is_file() for place in (path, store / target))
+    is_run = any((directory / "run.json").is_file() for directory in (path, store / target))
     if path.suffix and not path.exists() and not is_run:
         raise BadInput(f"{target}: no such file")
     if is_run or not path.is_dir():
         return None
-    return path if traces_in(path) else file_of(path)
+    return path if find_traces(path) else find_history_file(path)

@@ -10,7 +10,7 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
-from hearsay.histories.validation import Field, misfit_of
+from hearsay.histories.validation import FieldPath, parse_validation_error
 from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 
 Value = TypeVar("Value")
@@ -38,24 +38,24 @@ class TomlFile:
             data = parse(self.text)
             for name, key in durations:
                 if isinstance(table := data.get(name), dict) and isinstance(table.get(key), str):
-                    table[key] = self._seconds((name, key), table[key])
+                    table[key] = self._parse_seconds((name, key), table[key])
             return msgspec.convert(data, kind, str_keys=True)
         except MalformedToml as error:
             if error.field:
-                raise self.wrong(error.field, error.problem) from error
+                raise self.error_at(error.field, error.problem) from error
             raise BadInput(f"{self.path}:{error.line}: not TOML: {error.problem}") from error
         except msgspec.ValidationError as error:
-            field, problem = misfit_of(error, kind)
-            raise self.wrong(field, problem) from error
+            field, problem = parse_validation_error(error, kind)
+            raise self.error_at(field, problem) from error
 
-    def wrong(self, field: Field, problem: str) -> BadInput:
+    def error_at(self, field: FieldPath, problem: str) -> BadInput:
         """Return the error to raise for ``problem``; it names the file, the line and the field."""
         name = "".join(f"[{part + 1}]" if isinstance(part, int) else f".{part}" for part in field)
-        said = f"{name.lstrip('.')}: {problem}" if name else problem
-        return BadInput(f"{self.path}:{line_of(self.text, field)}: {said}")
+        message = f"{name.lstrip('.')}: {problem}" if name else problem
+        return BadInput(f"{self.path}:{line_of(self.text, field)}: {message}")
 
-    def _seconds(self, field: Field, text: str) -> float:
+    def _parse_seconds(self, field: FieldPath, text: str) -> float:
         try:
             return parse_duration(text)
         except BadInput as error:
-            raise self.wrong(field, str(error)) from error
+            raise self.error_at(field, str(error)) from error

@@ -12,22 +12,22 @@ from pathlib import Path
 
 import msgspec
 
-from hearsay.base.files import read_json, writing
+from hearsay.base.files import read_json, wrap_os_errors
 from hearsay.runs.store import RunDirectory
 
 
-def seal(run: RunDirectory) -> None:
+def write_trace_digests(run: RunDirectory) -> None:
     """Store the digests of all traces.  Call this when no node writes any more.
 
     Raises:
         EnvironmentFailure: A file cannot be read or written.
     """
-    with writing(run.path):
-        digests = {node: _digest(path) for node, path in _sealed(run).items()}
-        run.seal.write_bytes(msgspec.json.encode(digests) + b"\n")
+    with wrap_os_errors(run.path):
+        digests = {node: _digest(path) for node, path in _trace_files(run).items()}
+        run.trace_digests.write_bytes(msgspec.json.encode(digests) + b"\n")
 
 
-def broken_seals(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
+def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     """Yield those of ``names`` whose traces have changed since the run ended.
 
     A complete trace goes by the name of its node, a partial one by that of its file.
@@ -38,16 +38,16 @@ def broken_seals(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     Raises:
         BadInput: The file of digests is malformed.
     """
-    if not run.seal.exists():
+    if not run.trace_digests.exists():
         return
-    sealed = read_json(run.seal, dict[str, str])
-    traces = _sealed(run)
-    for name, digest in sealed.items():
+    digests = read_json(run.trace_digests, dict[str, str])
+    traces = _trace_files(run)
+    for name, digest in digests.items():
         if name in names and (name not in traces or _digest(traces[name]) != digest):
             yield name
 
 
-def _sealed(run: RunDirectory) -> dict[str, Path]:
+def _trace_files(run: RunDirectory) -> dict[str, Path]:
     return run.traces() | {path.name: path for path in run.partial_traces().values()}
 
 

@@ -11,7 +11,7 @@ from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_json, replace_file
+from hearsay.base.files import read_json, write_atomically
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.metrics import NO_METRICS, Metric
@@ -30,7 +30,7 @@ from hearsay.checker.verdict import (
 SCHEMA_VERSION: Final = 1
 
 
-class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One checker's verdict as stored in ``verdict.json``.
 
     The ``Observations`` of a valid verdict are stored flat, in the fields ``used``, ``what``,
@@ -61,17 +61,17 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     signatures: tuple[str, ...] | UnsetType = UNSET
     warnings: tuple[str, ...] = ()
     metrics: dict[str, Metric] | UnsetType = UNSET
-    checkers: tuple[_Checked, ...]
+    checkers: tuple[_StoredVerdict, ...]
 
 
-def word(verdict: Verdict) -> str:
+def verdict_name(verdict: Verdict) -> str:
     """Return "valid", "invalid" or "inconclusive"."""
     return type(verdict).__name__.lower()
 
 
-def sentence(verdict: Verdict) -> str:
+def verdict_message(verdict: Verdict) -> str:
     """Return the verdict as one sentence."""
-    return f"{word(verdict).capitalize()}: {describe_verdict(verdict)}"
+    return f"{verdict_name(verdict).capitalize()}: {describe_verdict(verdict)}"
 
 
 def describe_verdict(verdict: Verdict) -> str:
@@ -96,7 +96,7 @@ def write_verdicts(
     warnings: tuple[str, ...] = (),
     metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> None:
-    replace_file(path, encode_verdicts(verdicts, warnings, metrics) + b"\n")
+    write_atomically(path, encode_verdicts(verdicts, warnings, metrics) + b"\n")
 
 
 def encode_verdicts(
@@ -105,16 +105,16 @@ def encode_verdicts(
     metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> bytes:
     """Return the contents of ``verdict.json``, indented for people."""
-    whole = combine(verdicts.values())
+    combined = combine(verdicts.values())
     file = _VerdictFile(
         schema_version=SCHEMA_VERSION,
-        verdict=word(whole),
-        sentence=sentence(whole),
-        description=describe_verdict(whole),
+        verdict=verdict_name(combined),
+        sentence=verdict_message(combined),
+        description=describe_verdict(combined),
         signatures=signatures(verdicts) or UNSET,
         warnings=warnings,
         metrics=dict(metrics) or UNSET,
-        checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
+        checkers=tuple(_to_stored(name, verdict) for name, verdict in verdicts.items()),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2)
 
@@ -122,7 +122,7 @@ def encode_verdicts(
 def read_verdicts(path: Path) -> dict[str, Verdict]:
     """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
     file = read_json(path, _VerdictFile, SCHEMA_VERSION)
-    return {checked.checker: _verdict(path, checked) for checked in file.checkers}
+    return {stored.checker: _from_stored(path, stored) for stored in file.checkers}
 
 
 def read_metrics(path: Path) -> dict[str, Metric]:
@@ -130,12 +130,12 @@ def read_metrics(path: Path) -> dict[str, Metric]:
     return read_json(path, _VerdictFile, SCHEMA_VERSION).metrics or {}
 
 
-def _checked(name: str, verdict: Verdict) -> _Checked:
+def _to_stored(name: str, verdict: Verdict) -> _StoredVerdict:
     match verdict:
         case Valid(observed=observed, note=note):
-            return _Checked(
+            return _StoredVerdict(
                 checker=name,
-                verdict=word(verdict),
+                verdict=verdict_name(verdict),
                 holds=verdict.holds,
                 used=observed.used,
                 what=observed.what,
@@ -145,9 +145,9 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
                 invariants=verdict.scope,
             )
         case Invalid(anomalies=anomalies, note=note, more=more):
-            return _Checked(
+            return _StoredVerdict(
                 checker=name,
-                verdict=word(verdict),
+                verdict=verdict_name(verdict),
                 note=note,
                 anomalies=anomalies,
                 more=more,
@@ -155,34 +155,38 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
                 invariants=verdict.scope,
             )
         case Inconclusive(cause=cause, detail=detail):
-            return _Checked(checker=name, verdict=word(verdict), cause=cause, detail=detail)
+            return _StoredVerdict(
+                checker=name, verdict=verdict_name(verdict), cause=cause, detail=detail
+            )
         case _:
             assert_never(verdict)
 
 
-def _verdict(path: Path, checked: _Checked) -> Verdict:
-    match checked:
-        case _Checked(verdict="valid", used=used, what=what, note=note) if used > 0:
+def _from_stored(path: Path, stored: _StoredVerdict) -> Verdict:
+    match stored:
+        case _StoredVerdict(verdict="valid", used=used, what=what, note=note) if used > 0:
             observed = Observations(
-                used=used, what=what, left_out=checked.left_out, allowed=checked.allowed
+                used=used, what=what, left_out=stored.left_out, allowed=stored.allowed
             )
-            return Valid(observed, note, checked.invariants, checked.holds)
-        case _Checked(verdict="invalid", anomalies=anomalies, note=note, more=more) if anomalies:
-            return Invalid(anomalies, note, more, checked.loss, checked.invariants)
-        case _Checked(verdict="inconclusive", cause=Cause() as cause, detail=detail):
+            return Valid(observed, note, stored.invariants, stored.holds)
+        case _StoredVerdict(verdict="invalid", anomalies=anomalies, note=note, more=more) if (
+            anomalies
+        ):
+            return Invalid(anomalies, note, more, stored.loss, stored.invariants)
+        case _StoredVerdict(verdict="inconclusive", cause=Cause() as cause, detail=detail):
             return Inconclusive(cause, detail)
         case _:
             raise BadInput(
-                f"{path}: checker {checked.checker}: malformed verdict {checked.verdict!r}"
+                f"{path}: checker {stored.checker}: malformed verdict {stored.verdict!r}"
             )
 
 
-def anomalies(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
+def anomaly_labels(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
     """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
-    return tuple(dict.fromkeys(each.finding for each in by_signature(verdicts)))
+    return tuple(dict.fromkeys(each.without_symptom for each in by_signature(verdicts)))
 
 
-def of_verdict(verdict: Verdict) -> ExitCode:
+def exit_code_of(verdict: Verdict) -> ExitCode:
     match verdict:
         case Valid():
             return ExitCode.VALID

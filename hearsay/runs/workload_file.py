@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from hearsay.base.errors import BadOption
 from hearsay.base.loading import load
-from hearsay.base.mistakes import UserCodeFailed, blaming, mistake_in
+from hearsay.base.mistakes import UserCodeFailed, user_error_in, wrap_user_errors
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
@@ -26,11 +26,11 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import clients, names_of_workloads, settings, workload
+from hearsay.workloads.catalogue import clients, settings, workload, workload_names
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.options import Setting, with_settings
-from hearsay.workloads.peers import meant_by
+from hearsay.workloads.peers import resolve_alias
 from hearsay.workloads.shapes import shapes_of
 
 _SYSTEM: Final[Any] = System  # mypy refuses an abstract class as a ``type``.
@@ -44,42 +44,48 @@ def workload_of(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Workl
     Raises:
         BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
-    place = options.workload_place
-    chosen = options.workload if place is None else load_workload(place, options.settings, objects)
-    with _named():
+    import_path = options.workload_place
+    chosen = (
+        options.workload
+        if import_path is None
+        else load_workload(import_path, options.settings, objects)
+    )
+    with _wrap_workload_errors():
         return workload(chosen, options.workload_options)
 
 
-def settings_of(name: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
+def parse_workload_options(name: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
     """Parse "NAME=VALUE" options of the workload ``name``, or of any workload if it is ``None``.
 
     Raises ``BadInput`` if an option is wrong.
     """
-    with _named():
+    with _wrap_workload_errors():
         return settings(name, texts)
 
 
-def clients_of(options: RunOptions) -> ClientOptions:
+def client_options_of(options: RunOptions) -> ClientOptions:
     """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
-    with _named():
+    with _wrap_workload_errors():
         return clients(options.workload_options)
 
 
 def load_workload(
-    place: str, settings: Mapping[str, Setting] | None = None, objects: UserObjects = NO_OBJECTS
+    import_path: str,
+    settings: Mapping[str, Setting] | None = None,
+    objects: UserObjects = NO_OBJECTS,
 ) -> Workload:
-    """Return the workload at ``place``; ``settings`` are for the system that lists it.
+    """Return the workload at ``import_path``; ``settings`` are for the system that lists it.
 
     Raises:
         BadInput: There is no such workload, or it is incomplete.
     """
     if objects.workload is not None:
-        return require_complete(objects.workload)
-    file = place.rpartition(":")[0]
+        return validate_workload(objects.workload)
+    file = import_path.rpartition(":")[0]
     if file.endswith(".py") and not Path(file).is_file():
         raise BadOption("--workload", f"{file}, which should define the workload, does not exist")
-    if (listed := _LISTED.fullmatch(place)) is None:
-        return require_complete(load(place, Workload, "--workload"))
+    if (listed := _LISTED.fullmatch(import_path)) is None:
+        return validate_workload(load(import_path, Workload, "--workload"))
     system = objects.system
     if system is None:
         system = load(listed["system"], _SYSTEM, "--workload")
@@ -87,20 +93,20 @@ def load_workload(
     found = workloads_of(system).get(listed["name"])
     if not isinstance(found, Workload):
         raise BadOption("--workload", f"{listed['system']} no longer lists {listed['name']!r}")
-    return require_complete(found)
+    return validate_workload(found)
 
 
-def absolute(place: str, default: str = "workload") -> str:
-    """Return ``place`` with an absolute path, and with the name ``default`` if it has none."""
-    file, colon, name = place.rpartition(":")
+def absolute_import_path(import_path: str, default: str = "workload") -> str:
+    """Return ``import_path`` with an absolute path, and with the name ``default`` if it has none."""
+    file, colon, name = import_path.rpartition(":")
     if not colon:
-        file, name = place, default
+        file, name = import_path, default
     return f"{Path(file).resolve() if file.endswith('.py') else file}:{name}"
 
 
-def place_in(system: str, chosen: Workload) -> str:
+def workload_import_path(system: str, chosen: Workload) -> str:
     """Return the place of a workload that the system at the place ``system`` lists."""
-    return f"{absolute(system, 'system')}.workloads[{chosen.name}]"
+    return f"{absolute_import_path(system, 'system')}.workloads[{chosen.name}]"
 
 
 def workloads_of(system: System) -> dict[str, str | Workload]:
@@ -110,55 +116,55 @@ def workloads_of(system: System) -> dict[str, str | Workload]:
         BadInput: It is not a list of names and workloads.
     """
     where = f"{type(system).__name__}.workloads"
-    with blaming(where, type(system)):
+    with wrap_user_errors(where, type(system)):
         entries: object = system.workloads
     if isinstance(entries, str) or not isinstance(entries, Collection):
         raise BadOption("--system", f"{where} is {entries!r}, not a tuple; one entry needs a comma")
-    found = (each if isinstance(each, str) else _instance(each) for each in entries)
+    found = (each if isinstance(each, str) else _instantiate(each) for each in entries)
     return {each if isinstance(each, str) else each.name: each for each in found}
 
 
 def stock_name(name: str) -> str:
     """Return Hearsay's name of the stock workload that users may know by another tool's name."""
-    return meant_by(name, is_foreign=False).workload
+    return resolve_alias(name, is_foreign=False).workload
 
 
-def require_complete(chosen: Workload) -> Workload:
+def validate_workload(chosen: Workload) -> Workload:
     """Return ``chosen``; raise ``UserCodeFailed`` if something is missing or of the wrong kind."""
     kind = type(chosen)
     method = kind.calls if kind.generator is Workload.generator else kind.generator
     if method is Workload.calls:
         raise UserCodeFailed(f"{kind.__name__} needs a method calls(rng), or generator(rng)")
-    with blaming(f"the workload {kind.__name__}", method):
-        problem = _problem_of(chosen)
+    with wrap_user_errors(f"the workload {kind.__name__}", method):
+        problem = _validation_error(chosen)
     if problem:
-        raise mistake_in(method, f"{kind.__name__}{problem}")
+        raise user_error_in(method, f"{kind.__name__}{problem}")
     return chosen
 
 
 @contextmanager
-def _named() -> Iterator[None]:
+def _wrap_workload_errors() -> Iterator[None]:
     """Turn an unknown workload or a bad workload option into ``BadInput``, naming the flag."""
     try:
         yield
     except UnknownWorkload as error:
-        raise BadOption("--workload", not_one_of(error.name, names_of_workloads())) from error
+        raise BadOption("--workload", not_one_of(error.name, workload_names())) from error
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
 
 
-def _instance(which: object) -> Workload:
-    if isinstance(which, type) and issubclass(which, Workload):
-        with blaming(f"{which.__name__}()", which):
-            return which()
-    if not isinstance(which, Workload):
+def _instantiate(entry: object) -> Workload:
+    if isinstance(entry, type) and issubclass(entry, Workload):
+        with wrap_user_errors(f"{entry.__name__}()", entry):
+            return entry()
+    if not isinstance(entry, Workload):
         raise BadOption(
-            "--system", f"among its workloads, {which!r} is neither a name nor a hearsay.Workload"
+            "--system", f"among its workloads, {entry!r} is neither a name nor a hearsay.Workload"
         )
-    return which
+    return entry
 
 
-def _problem_of(chosen: Any) -> str:
+def _validation_error(chosen: Any) -> str:
     name, model, checkers = chosen.name, chosen.model, chosen.checkers
     if not isinstance(name, str) or not re.fullmatch(r"\w[\w-]*", name):
         return f".name is {name!r}; use letters, digits, '-' and '_'"

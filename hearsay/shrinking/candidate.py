@@ -20,11 +20,11 @@ from hearsay.nemesis.faults.network import (
     Shun,
 )
 from hearsay.nemesis.faults.process import Pause
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
 from hearsay.shrinking.simplification import (
     as_kill,
-    certain,
+    pin_targets,
     retarget,
     simpler_faults,
     without_triggers,
@@ -34,11 +34,11 @@ KEEP: Final = "keep"
 """The name of the moves that keep some faults and drop the others."""
 IDLE_NS: Final = 3 * SECOND
 """When faults are dropped, the gaps that they leave are first closed to this length."""
-SHORT_NS: Final = 500 * MS
+DURATION_MIN_NS: Final = 500 * MS
 """No gap and no fault is made shorter than this: the failure would depend on the machine."""
 MARGIN_NS: Final = 2 * SECOND
 """A run goes on for this long after the time at which the violation was seen."""
-FEW: Final = 8
+ONE_BY_ONE_MAX: Final = 8
 """Faults are dropped and simplified one by one only when at most this many are left."""
 CLIENTS_MIN: Final = 2
 """A run with one client is never valid, so its test would fail even after the bug is fixed."""
@@ -50,7 +50,7 @@ NODES_MIN: Final = 3
 class Candidate:
     """The parts of a live run that shrinking changes; all ``steps`` end by ``time_ns``."""
 
-    steps: tuple[Timed, ...]
+    steps: tuple[TimedFault, ...]
     time_ns: int
     clients: int
     nodes: int
@@ -71,7 +71,7 @@ class Candidate:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Symptom:
+class ViolationTiming:
     """What a failed run tells about its violation, in nanoseconds of its schedule.
 
     Attributes:
@@ -85,33 +85,39 @@ class Symptom:
     began: Mapping[int, FaultBegan]
 
 
-class Move(NamedTuple):
+class Reduction(NamedTuple):
     """One way to simplify a candidate, such as ("clients", (2,)) or ("keep", (4, 5))."""
 
     name: str
-    numbers: tuple[int, ...] = ()
+    args: tuple[int, ...] = ()
 
 
-def moves(failed: Candidate, symptom: Symptom) -> dict[Move, tuple[Candidate, ...]]:
+def reductions(
+    failed: Candidate, timing: ViolationTiming
+) -> dict[Reduction, tuple[Candidate, ...]]:
     """Return the ways to simplify a candidate that failed, the most promising first.
 
     A move has several forms, to be tried in turn, where only a trial can tell whether a fault must
     hit the same node or the same role, and whether it must come at the same time.
     """
-    forms = {
-        Move(KEEP, kept): tuple(
-            form for form in dict.fromkeys(_keep(failed, symptom, kept)) if form.size < failed.size
+    variants = {
+        Reduction(KEEP, kept): tuple(
+            variant
+            for variant in dict.fromkeys(_keep_faults(failed, timing, kept))
+            if variant.size < failed.size
         )
-        for kept in _subsets(failed, symptom)
+        for kept in _subsets(failed, timing)
     }
-    forms |= {move: (form,) for move, form in _refinements(failed) if form != failed}
-    return {move: found for move, found in forms.items() if found}
+    variants |= {
+        reduction: (variant,) for reduction, variant in _refinements(failed) if variant != failed
+    }
+    return {reduction: found for reduction, found in variants.items() if found}
 
 
-def _subsets(failed: Candidate, symptom: Symptom) -> Iterator[tuple[int, ...]]:
+def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, ...]]:
     """Yield the indices of faults that may suffice: first the few nearest to the violation."""
-    began = symptom.began
-    before = sorted(number for number in began if began[number].time <= symptom.seen_ns)
+    began = timing.began
+    before = sorted(number for number in began if began[number].time <= timing.seen_ns)
 
     def nearest(time_ns: int) -> list[int]:
         def distance(number: int) -> int:
@@ -120,84 +126,92 @@ def _subsets(failed: Candidate, symptom: Symptom) -> Iterator[tuple[int, ...]]:
 
         return sorted(before, key=distance)
 
-    likely, other = nearest(symptom.seen_ns), nearest(symptom.since_ns)
-    if symptom.seen_ns > failed.time_ns:
+    likely, other = nearest(timing.seen_ns), nearest(timing.since_ns)
+    if timing.seen_ns > failed.time_ns:
         likely, other = other, likely  # The final reads miss a write that was lost long before.
     subsets = [likely[:1], likely[:2], likely[:3], [], other[:1], likely[:5], other[:3]]
     subsets += [likely[: len(before) // 2], [n for n in before if n <= max(likely[:3])], before]
     kinds = dict.fromkeys(began[number].kind for number in likely)
     subsets += [[number for number in before if began[number].kind == kind] for kind in kinds]
-    for parts in (2, 4, FEW):
+    for parts in (2, 4, ONE_BY_ONE_MAX):
         for part in range(parts):
             start, end = (len(before) * edge // parts for edge in (part, part + 1))
             subsets.append(before[:start] + before[end:])
-    subsets += [[number] for number in likely[:FEW]]
+    subsets += [[number] for number in likely[:ONE_BY_ONE_MAX]]
     return (tuple(sorted(subset)) for subset in subsets)
 
 
-def _keep(failed: Candidate, symptom: Symptom, kept: Sequence[int]) -> Iterator[Candidate]:
+def _keep_faults(
+    failed: Candidate, timing: ViolationTiming, kept: Sequence[int]
+) -> Iterator[Candidate]:
     """Yield the forms of a run with only the ``kept`` faults, which ends after the violation."""
-    began = {index: symptom.began[number] for index, number in enumerate(kept)}
+    began = {index: timing.began[number] for index, number in enumerate(kept)}
     steps = [failed.steps[number] for number in kept]
-    steps = [_wait_less(step, steps, began) for step in steps]
+    steps = [_shorten_trigger(step, steps, began) for step in steps]
     # Random choices come out differently once other faults are gone.
-    drawn = {
-        index: event for index, event in began.items() if _was_drawn(steps[index].fault, event)
+    random_targets = {
+        index: event
+        for index, event in began.items()
+        if _has_random_target(steps[index].fault, event)
     }
-    aimed = {index: event for index, event in began.items() if not _hits_all(steps[index].fault)}
+    targeted = {index: event for index, event in began.items() if not _hits_all(steps[index].fault)}
 
-    def ending(chosen: Sequence[Timed]) -> Candidate:
-        over_ns = max((step.end_ns for step in chosen), default=0)
+    def truncate(chosen: Sequence[TimedFault]) -> Candidate:
+        end_ns = max((step.end_ns for step in chosen), default=0)
         # The final reads show what they showed before, however early they come.
-        seen_ns = symptom.seen_ns if symptom.seen_ns <= failed.time_ns else symptom.since_ns
-        time_ns = min(failed.time_ns, _whole(max(over_ns, seen_ns) + MARGIN_NS))
-        return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, over_ns))
+        seen_ns = timing.seen_ns if timing.seen_ns <= failed.time_ns else timing.since_ns
+        time_ns = min(failed.time_ns, _floor_to_100ms(max(end_ns, seen_ns) + MARGIN_NS))
+        return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, end_ns))
 
-    yield _close_gaps(ending(certain(steps, drawn)), IDLE_NS)
-    yield _close_gaps(ending([_at_leader(step) for step in steps]), IDLE_NS)
-    yield ending(certain(steps, drawn))
-    yield ending(without_triggers(certain(steps, aimed), began))
+    yield _close_gaps(truncate(pin_targets(steps, random_targets)), IDLE_NS)
+    yield _close_gaps(truncate([_target_leader(step) for step in steps]), IDLE_NS)
+    yield truncate(pin_targets(steps, random_targets))
+    yield truncate(without_triggers(pin_targets(steps, targeted), began))
 
 
-def _wait_less(step: Timed, steps: Sequence[Timed], began: Mapping[int, FaultBegan]) -> Timed:
+def _shorten_trigger(
+    step: TimedFault, steps: Sequence[TimedFault], began: Mapping[int, FaultBegan]
+) -> TimedFault:
     """Let a trigger give up soon after the time at which it, or its last repetition, fired."""
     if step.when is None:
         return step
     fired_ns = max(event.time for index, event in began.items() if steps[index] == step)
-    within_ns = _whole(max(0, fired_ns - step.at_ns) + MARGIN_NS)
+    within_ns = _floor_to_100ms(max(0, fired_ns - step.at_ns) + MARGIN_NS)
     within_ns = min(within_ns, step.when.within_ns or within_ns)
     return structs.replace(step, when=structs.replace(step.when, within_ns=within_ns))
 
 
-def _refinements(failed: Candidate) -> Iterator[tuple[Move, Candidate]]:
+def _refinements(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
     """Yield simpler candidates that have the same number of faults."""
-    for index, step in enumerate(failed.steps if len(failed.steps) <= FEW else ()):
+    for index, step in enumerate(failed.steps if len(failed.steps) <= ONE_BY_ONE_MAX else ()):
         if (kill := as_kill(step.fault)) is not None:
             yield (
-                Move("kill", (index,)),
+                Reduction("kill", (index,)),
                 _with_step(failed, index, structs.replace(step, fault=kill)),
             )
     for nodes in (1, 2, NODES_MIN):
-        if nodes < failed.nodes and (nodes >= NODES_MIN or _loses_no_minority(failed)):
-            yield Move("nodes", (nodes,)), _with_nodes(failed, nodes)
+        if nodes < failed.nodes and (nodes >= NODES_MIN or _needs_no_replicas(failed)):
+            yield Reduction("nodes", (nodes,)), _with_nodes(failed, nodes)
     for clients in sorted({CLIENTS_MIN, 3, failed.clients // 2}):
         if CLIENTS_MIN <= clients < failed.clients:
-            yield Move("clients", (clients,)), replace(failed, clients=clients)
-    for idle_ns in (SHORT_NS, SECOND, IDLE_NS, _whole(failed.time_ns // 2)):
-        if idle_ns >= SHORT_NS:
-            yield Move("gaps", (idle_ns,)), _close_gaps(failed, idle_ns)
-    for index, step in enumerate(failed.steps if len(failed.steps) <= FEW else ()):
+            yield Reduction("clients", (clients,)), replace(failed, clients=clients)
+    for idle_ns in (DURATION_MIN_NS, SECOND, IDLE_NS, _floor_to_100ms(failed.time_ns // 2)):
+        if idle_ns >= DURATION_MIN_NS:
+            yield Reduction("gaps", (idle_ns,)), _close_gaps(failed, idle_ns)
+    for index, step in enumerate(failed.steps if len(failed.steps) <= ONE_BY_ONE_MAX else ()):
         simpler = {
-            Move(type(fault).__name__, (index, number)): structs.replace(step, fault=fault)
+            Reduction(type(fault).__name__, (index, number)): structs.replace(step, fault=fault)
             for number, fault in enumerate(simpler_faults(step.fault))
         }
-        if (half_ns := _whole(step.duration_ns // 2)) >= SHORT_NS:
-            simpler[Move("lasts", (index, half_ns))] = structs.replace(step, duration_ns=half_ns)
-        for move, changed in simpler.items():
-            yield move, _with_step(failed, index, changed)
+        if (half_ns := _floor_to_100ms(step.duration_ns // 2)) >= DURATION_MIN_NS:
+            simpler[Reduction("lasts", (index, half_ns))] = structs.replace(
+                step, duration_ns=half_ns
+            )
+        for reduction, changed in simpler.items():
+            yield reduction, _with_step(failed, index, changed)
 
 
-def _with_step(candidate: Candidate, index: int, step: Timed) -> Candidate:
+def _with_step(candidate: Candidate, index: int, step: TimedFault) -> Candidate:
     steps = candidate.steps
     return replace(candidate, steps=(*steps[:index], step, *steps[index + 1 :]))
 
@@ -220,30 +234,30 @@ def _with_nodes(candidate: Candidate, nodes: int) -> Candidate:
     names = [NodeId(f"n{number}") for number in range(nodes)]
     named: dict[NodeId, None] = {}
 
-    def note(target: Target) -> Target:
+    def collect(target: Target) -> Target:
         named.update(dict.fromkeys(target.nodes if isinstance(target, Named) else ()))
         return target
 
     def rename(target: Target) -> Target:
         if not isinstance(target, Named):
             return target
-        return Named(tuple(heirs.get(node, node) for node in target.nodes))
+        return Named(tuple(replacements.get(node, node) for node in target.nodes))
 
     for step in candidate.steps:
-        retarget(step.fault, note)
+        retarget(step.fault, collect)
     spare = [node for node in reversed(names) if node not in named]
-    heirs = dict(zip((node for node in named if node not in names), spare, strict=False))
+    replacements = dict(zip((node for node in named if node not in names), spare, strict=False))
     steps = (structs.replace(step, fault=retarget(step.fault, rename)) for step in candidate.steps)
     return replace(candidate, steps=tuple(steps), nodes=nodes)
 
 
-def _loses_no_minority(candidate: Candidate) -> bool:
+def _needs_no_replicas(candidate: Candidate) -> bool:
     """Return whether no fault counts on other nodes to keep what its own nodes lose."""
     faults = (step.fault for step in candidate.steps)
     return all(isinstance(fault, Partition | Pause) or _hits_all(fault) for fault in faults)
 
 
-def _at_leader(step: Timed) -> Timed:
+def _target_leader(step: TimedFault) -> TimedFault:
     """Aim a fault at the leader if chance or a name chose its node: another may lead next time."""
     fault = step.fault
     target = getattr(step.fault, "target", None)
@@ -256,7 +270,7 @@ def _at_leader(step: Timed) -> Timed:
     return step
 
 
-def _was_drawn(fault: Fault, began: FaultBegan) -> bool:
+def _has_random_target(fault: Fault, began: FaultBegan) -> bool:
     """Return whether chance chose the nodes, as it also does for a role that no node has."""
     if isinstance(fault, Halves):
         return fault.leader_side is LeaderSide.ANY or began.leader is None
@@ -275,6 +289,6 @@ def _hits_all(fault: Fault) -> bool:
     return isinstance(getattr(fault, "target", None), All)
 
 
-def _whole(time_ns: int) -> Nanos:
+def _floor_to_100ms(time_ns: int) -> Nanos:
     """Round down to a tenth of a second."""
     return Nanos(time_ns - time_ns % (100 * MS))

@@ -13,21 +13,21 @@ from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
-from hearsay.base.loading import names_code
+from hearsay.base.loading import is_import_path
 from hearsay.histories.quantities import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
-from hearsay.planning.defaults import command_for, own_defaults
+from hearsay.planning.defaults import command_for, overridden_defaults
 from hearsay.planning.system_file import system_for
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.project import file_named
+from hearsay.runs.project import source_file
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
 
 RUNS_MAX: Final = 30
 """The test makes at most this many runs."""
-_MISSED: Final = 0.01
+_MISS_PROBABILITY: Final = 0.01
 """The accepted chance that the test passes although the bug is there."""
 
 
@@ -63,8 +63,8 @@ def command_of(options: RunOptions, schedule: Path) -> str:
 
 def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
     """Return the text of ``schedule.toml``."""
-    remarks = (f"Written by 'hearsay shrink'. This command shows {anomaly}:", command)
-    head = "".join(f"# {line}\n" for remark in remarks for line in remark.splitlines())
+    comments = (f"Written by 'hearsay shrink'. This command shows {anomaly}:", command)
+    head = "".join(f"# {line}\n" for comment in comments for line in comment.splitlines())
     return f"{head}\n{toml_schedule.write(candidate.schedule)}"
 
 
@@ -72,26 +72,30 @@ def pytest_file(
     options: RunOptions,
     candidate: Candidate,
     anomaly: str,
-    tally: TrialCounts,
+    counts: TrialCounts,
     folder: Path,
     *,
-    stays: bool = True,
+    is_local: bool = True,
 ) -> str:
     """Return a test that fails while the bug exists, and that may be moved anywhere.
 
     It names the user's files relative to ``folder``, so it works in another checkout, too.  If it
-    ``stays`` on this machine, perhaps outside the project, it also knows where ``folder`` is.
+    ``is_local`` on this machine, perhaps outside the project, it also knows where ``folder`` is.
     """
     # Nobody can tell which settings are paths, so they and modules need the current directory.
     relative = (text for text in options.settings.values() if not text.startswith("/"))
-    modules = (file_named(it) for it in (options.system,) if names_code(it) and ".py" not in it)
+    modules = (
+        source_file(it) for it in (options.system,) if is_import_path(it) and ".py" not in it
+    )
     if any(map(os.path.exists, (*relative, *modules))):
         folder = Path.cwd()
-    rate = max(tally.failures, 0.5) / (tally.judged + 2)
-    runs = min(RUNS_MAX, math.ceil(math.log(_MISSED) / math.log(1 - rate)))
-    given = dict(_keywords(options, folder))
-    keywords = "".join(f"    {name}={_source(value, folder)},\n" for name, value in given.items())
-    code = (file_named(it) for it in (given["system"], given["workload"]) if names_code(it))
+    rate = max(counts.failures, 0.5) / (counts.completed + 2)
+    runs = min(RUNS_MAX, math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate)))
+    given = dict(_run_kwargs(options, folder))
+    keywords = "".join(
+        f"    {name}={_python_expression(value, folder)},\n" for name, value in given.items()
+    )
+    code = (source_file(it) for it in (given["system"], given["workload"]) if is_import_path(it))
     files = (*code, *(text.removeprefix(f"{folder}/") for text in options.settings.values()))
     anchor = next((file for file in files if _is_within(folder, file)), ".")
     schedule = (
@@ -108,7 +112,7 @@ def pytest_file(
             f"\n        machine = dict({_literal(settings)}, seed=seed)"
         )
         machine = "machine=machine, "
-    here = f", Path({_literal(str(folder))})" if stays else ""
+    fallback = f", Path({_literal(str(folder))})" if is_local else ""
     return f'''"""Written by ``hearsay shrink``: this test fails for as long as the bug exists."""
 
 from pathlib import Path
@@ -118,12 +122,12 @@ import hearsay
 
 def project():
     """Return the folder to which the paths in OPTIONS are relative."""
-    folders = (*Path(__file__).resolve().parents, Path.cwd(){here})
+    folders = (*Path(__file__).resolve().parents, Path.cwd(){fallback})
     return next((one for one in folders if (one / {_literal(anchor)}).exists()), Path.cwd())
 
 
 SIGNATURE = {_literal(anomaly)}
-RUNS = {runs}  # It showed in {tally.failures} of {format_count(tally.judged, "run")}.
+RUNS = {runs}  # It showed in {counts.failures} of {format_count(counts.completed, "run")}.
 OPTIONS = dict(
 {keywords})
 SCHEDULE = """\\
@@ -144,17 +148,17 @@ def test_no_{name}_anomaly(tmp_path, monkeypatch):
 '''
 
 
-def _keywords(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
+def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     """Yield the arguments of ``hearsay.run``, but none that has the same default in any system."""
-    place = options.workload_place
-    workload = options.workload if place is None or place.endswith("]") else place
+    import_path = options.workload_place
+    workload = options.workload if import_path is None or import_path.endswith("]") else import_path
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
-    spelled = own_defaults(options, system_for(options))
+    explicit = overridden_defaults(options, system_for(options))
     for option in OPTIONS.values():
         value = getattr(options, option.field)
-        is_set = value not in (option.default, {}) or option.name in spelled
+        is_set = value not in (option.default, {}) or option.name in explicit
         if is_set and option.name not in ("system", "workload", "nodes", "faults", "machine"):
             name = option.plural if option.name == "option" else option.identifier
             yield name, f"{value}ms" if option.name == "timeout" else value
@@ -166,10 +170,12 @@ def _is_within(folder: Path, file: str) -> bool:
     return False
 
 
-def _source(value: object, folder: Path) -> str:
+def _python_expression(value: object, folder: Path) -> str:
     """Return an expression for ``value``, in which absolute paths follow the project."""
     if isinstance(value, dict):
-        items = (f"{_literal(name)}: {_source(each, folder)}" for name, each in value.items())
+        items = (
+            f"{_literal(name)}: {_python_expression(each, folder)}" for name, each in value.items()
+        )
         return f"{{{', '.join(items)}}}"
     if isinstance(value, str) and value.startswith(f"{folder}/"):
         return f"str(project() / {_literal(value.removeprefix(f'{folder}/'))})"

@@ -9,11 +9,11 @@ from msgspec import structs
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
+from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import DamageFault
-from hearsay.nemesis.faults.disk import LosePower, SlowDisk, TearLog
+from hearsay.nemesis.faults.disk import CrashTorn, DiskSlow, PowerLoss
 from hearsay.nemesis.faults.network import (
     Halves,
     Isolate,
@@ -23,7 +23,7 @@ from hearsay.nemesis.faults.network import (
 )
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill
-from hearsay.nemesis.schedule import Timed
+from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import Named, Target
 
 
@@ -39,35 +39,39 @@ def simpler_calls(call: StockCall) -> Iterator[StockCall]:
             pass
 
 
-def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
+def pin_targets(
+    faults: Sequence[TimedFault], began: Mapping[int, FaultBegan]
+) -> tuple[TimedFault, ...]:
     """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
 
     The argument ``began`` maps the index of a fault to its ``FaultBegan`` event in the journal.
     """
     return tuple(
-        structs.replace(step, fault=_named(step.fault, began[number])) if number in began else step
+        structs.replace(step, fault=_pin_target(step.fault, began[number]))
+        if number in began
+        else step
         for number, step in enumerate(faults)
     )
 
 
 def without_triggers(
-    faults: Sequence[Timed], began: Mapping[int, FaultBegan], start_ns: int = 0
-) -> tuple[Timed, ...]:
+    faults: Sequence[TimedFault], began: Mapping[int, FaultBegan], start_ns: int = 0
+) -> tuple[TimedFault, ...]:
     """Give each fault that an event has fired its time and its nodes; drop those that none has.
 
-    ``began`` is as for ``certain``; ``start_ns`` is the journal's time for the schedule's 0.
+    ``began`` is as for ``pin_targets``; ``start_ns`` is the journal's time for the schedule's 0.
     """
     steps = [step for step in faults if step.when is None]
     for number, event in began.items():
         if (step := faults[number]).when is not None:
             at_ns = Nanos(event.time - start_ns)
             steps.append(
-                structs.replace(step, at_ns=at_ns, fault=_named(step.fault, event), when=None)
+                structs.replace(step, at_ns=at_ns, fault=_pin_target(step.fault, event), when=None)
             )
     return tuple(sorted(steps, key=lambda step: step.at_ns))
 
 
-def _named(fault: Fault, began: FaultBegan) -> Fault:
+def _pin_target(fault: Fault, began: FaultBegan) -> Fault:
     if not began.nodes:
         return fault
     hit = Named(tuple(NodeId(node) for node in began.nodes))
@@ -81,14 +85,14 @@ def _named(fault: Fault, began: FaultBegan) -> Fault:
             return retarget(fault, lambda _: hit)
 
 
-def retarget(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
-    """Return the same fault with ``aim`` applied to its targets."""
+def retarget(fault: Fault, map_target: Callable[[Target], Target]) -> Fault:
+    """Return the same fault with ``map_target`` applied to its targets."""
     match fault:
         case OneWay(source=source, dest=dest):
-            return structs.replace(fault, source=aim(source), dest=aim(dest))
+            return structs.replace(fault, source=map_target(source), dest=map_target(dest))
         case _ if hasattr(fault, "target"):
-            aimed: Fault = structs.replace(fault, target=aim(fault.target))
-            return aimed
+            targeted: Fault = structs.replace(fault, target=map_target(fault.target))
+            return targeted
         case _:
             return fault
 
@@ -99,7 +103,7 @@ def as_kill(fault: Fault) -> Kill | None:
     Shrinkers try it before all other changes to a fault: a result with a power loss sends its
     reader to look for a missing sync.
     """
-    if isinstance(fault, LosePower | TearLog | DamageFault | ReplaceNode | CrashAt):
+    if isinstance(fault, PowerLoss | CrashTorn | DamageFault | ReplaceNode | CrashAt):
         return Kill(fault.target)
     return None
 
@@ -111,45 +115,45 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
     that might cause the same symptom by another bug.  A mere kill is left to ``as_kill``.
     """
     match fault:
-        case LosePower(target=target, torn=torn) if torn:
-            yield LosePower(target)
+        case PowerLoss(target=target, torn=torn) if torn:
+            yield PowerLoss(target)
         case ReplaceNode(target=target):
             yield RemoveNode(target)
         case CrashAt(target=target, moment=moment, count=count, files=files):
             if count > 1:
                 yield CrashAt(target, moment, 1, files)
                 yield CrashAt(target, moment, count // 2, files)
-            if moment is Moment.ANY:
-                yield CrashAt(target, Moment.PERSIST, 1, files)
+            if moment is CrashMoment.ANY:
+                yield CrashAt(target, CrashMoment.PERSIST, 1, files)
         case LossyLinks():
-            ways = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
-            yield from (structs.replace(fault, **{name: 0.0}) for name in ways if len(ways) > 1)
+            modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
+            yield from (structs.replace(fault, **{name: 0.0}) for name in modes if len(modes) > 1)
         case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
             if jitter:
                 yield SlowLinks(target, latency)
-            yield from (SlowLinks(target, Nanos(ns), jitter) for ns in _rounder(latency, jitter))
-        case SlowDisk(target=target, latency_ns=latency):
-            yield from (SlowDisk(target, Nanos(ns)) for ns in _rounder(latency, 1))
-        case BumpClock(target=target, offset_ns=offset):
+            yield from (SlowLinks(target, Nanos(ns), jitter) for ns in _roundings(latency, jitter))
+        case DiskSlow(target=target, latency_ns=latency):
+            yield from (DiskSlow(target, Nanos(ns)) for ns in _roundings(latency, 1))
+        case ClockBump(target=target, offset_ns=offset):
             sign = 1 if offset > 0 else -1
-            yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
-        case SkewClock(target=target, offset_ns=offset):
-            yield BumpClock(target, offset)
-        case StrobeClock(target=target, offset_ns=offset):
-            yield BumpClock(target, offset)
-            yield SkewClock(target, offset)
-        case DriftClock(target=target, ppm=ppm) if ppm % 1_000:
-            yield DriftClock(target, round(ppm, -3))
+            yield from (ClockBump(target, sign * ns) for ns in _roundings(abs(offset), 1))
+        case ClockSkew(target=target, offset_ns=offset):
+            yield ClockBump(target, offset)
+        case ClockStrobe(target=target, offset_ns=offset):
+            yield ClockBump(target, offset)
+            yield ClockSkew(target, offset)
+        case ClockRate(target=target, ppm=ppm) if ppm % 1_000:
+            yield ClockRate(target, round(ppm, -3))
         case _:
             pass
 
 
-def _rounder(time: int, least: int) -> Iterator[int]:
-    """Yield ``time`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
+def _roundings(time_ns: int, min_ns: int) -> Iterator[int]:
+    """Yield ``time_ns`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
 
-    Skip results that are zero, less than ``least``, or equal to ``time``.
+    Skip results that are zero, less than ``min_ns``, or equal to ``time_ns``.
     """
     for unit in (SECOND, 100 * MS, 10 * MS, MS):
-        near = (time + unit // 2) // unit * unit
-        if near >= max(least, 1) and time % unit:
-            yield near
+        rounded_ns = (time_ns + unit // 2) // unit * unit
+        if rounded_ns >= max(min_ns, 1) and time_ns % unit:
+            yield rounded_ns

@@ -15,7 +15,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
 from hearsay.histories.op import FOREVER
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.verdict_file import read_verdicts
-from hearsay.shrinking.candidate import Symptom
+from hearsay.shrinking.candidate import ViolationTiming
 
 
 def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
@@ -25,7 +25,7 @@ def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
     return read_verdicts(run.verdict)
 
 
-def wanted_anomalies(
+def target_signatures(
     run: RunDirectory, verdicts: Mapping[str, Verdict], anomaly: str | None
 ) -> tuple[str, ...]:
     """Return the signatures to keep: the one asked for, or all in their order.
@@ -41,28 +41,32 @@ def wanted_anomalies(
     return found if anomaly is None else (anomaly,)
 
 
-def symptom_of(
+def violation_timing(
     anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
-) -> Symptom | None:
+) -> ViolationTiming | None:
     """Return when a run first showed the signature ``anomaly``; ``None`` if it did not."""
-    found = {str(name): some for name, some in by_signature(verdicts).items()}.get(anomaly)
+    found = {str(name): anomalies for name, anomalies in by_signature(verdicts).items()}.get(
+        anomaly
+    )
     if not found:
         return None
     first = min(found, key=lambda one: one.until or one.at or FOREVER)
-    seen = first.until or first.at or FOREVER
+    seen_ns = first.until or first.at or FOREVER
     invoked = [event.time for event in events if isinstance(event, Invoked)]
     cited = (invoked[index] for index in first.evidence if index < len(invoked))
-    since = min([first.since or seen, first.at or seen, *cited])
-    start = start_of(events)
+    since_ns = min([first.since or seen_ns, first.at or seen_ns, *cited])
+    start_ns = main_phase_start_ns(events)
     began = {
-        event.fault: replace(event, time=Nanos((event.time - start) // MS * MS))
+        event.fault: replace(event, time=Nanos((event.time - start_ns) // MS * MS))
         for event in events
         if isinstance(event, FaultBegan)
     }
-    return Symptom(since_ns=since - start, seen_ns=max(0, seen - start), began=began)
+    return ViolationTiming(
+        since_ns=since_ns - start_ns, seen_ns=max(0, seen_ns - start_ns), began=began
+    )
 
 
-def start_of(events: Sequence[Event]) -> int:
+def main_phase_start_ns(events: Sequence[Event]) -> int:
     """Return the journal's time for the schedule's 0: in a live run, when the nodes are ready."""
     notes = (event for event in events if isinstance(event, Note))
     return next((note.time for note in notes if note.topic == "main-phase"), 0)

@@ -9,10 +9,10 @@ from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import NOT_RUN, VERDICTS, Summary
 from hearsay.web.rendering import render
 
-_UP: Final = "../../../"
+_STORE_PREFIX: Final = "../../../"
 """The relative path from a campaign's directory to the store."""
 
-_TONES: Final = {
+_CSS_CLASSES: Final = {
     "valid": "good",
     "invalid": "bad",
     "inconclusive": "doubtful",
@@ -22,18 +22,21 @@ _TONES: Final = {
     TOLERATED: "muted",
     NOT_RUN: "muted",
 }
-_WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment": "could not run"}
+_VERDICT_LABELS: Final = {
+    **{word: word for word in (*VERDICTS, NOT_RUN)},
+    "environment": "could not run",
+}
 
 
-def page(summary: Summary) -> str:
+def render_campaign_page(summary: Summary) -> str:
     return render(
         "summary.html",
         summary=summary,
         wording=wording,
         cells=[cell for cell in summary.table if cell.has_runs],
         verdicts=(*VERDICTS, NOT_RUN),
-        words=_WORDS,
-        tones=_TONES,
-        up=_UP,
+        words=_VERDICT_LABELS,
+        tones=_CSS_CLASSES,
+        up=_STORE_PREFIX,
         bugs=any(cell.bug for cell in summary.table),
     )

@@ -16,13 +16,13 @@ from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import describe_duration
 from hearsay.report.measurements import FunctionRow
-from hearsay.report.page import verdict_remark
-from hearsay.runs.index import NOT_JUDGED, UNREADABLE
+from hearsay.report.page import verdict_note
+from hearsay.runs.index import UNCHECKED, UNREADABLE
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.verdict_file import describe_verdict, read_verdicts, word
-from hearsay.web.progress import is_under_way
+from hearsay.runs.verdict_file import describe_verdict, read_verdicts, verdict_name
+from hearsay.web.progress import is_in_progress
 from hearsay.web.store_files import files_of
 
 JOURNAL_BYTES_MAX: Final = 64 << 20
@@ -71,26 +71,26 @@ def page_of(run: RunDirectory) -> RunPage:
         verdicts = read_verdicts(run.verdict) if run.verdict.exists() else None
     except HearsayError as error:
         problems.append(str(error))
-    under_way = is_under_way(run)
+    in_progress = is_in_progress(run)
     try:
-        history = None if under_way else _history(run)
+        history = None if in_progress else _history(run)
     except (HistoryError, HearsayError) as error:
         problems.append(str(error))
     verdict = None if verdicts is None else combine(verdicts.values())
     return RunPage(
         name=f"{run.path.parent.name}/{run.path.name}",
         title=run.path.name,
-        verdict=_word(verdict, problems),
-        description=_description(verdict, problems, under_way=under_way),
+        verdict=_verdict_label(verdict, problems),
+        description=_description(verdict, problems, in_progress=in_progress),
         diagnosis=verdict.anomalies[0].diagnosis if isinstance(verdict, Invalid) else "",
         record=record,
         configuration={} if record is None else _configuration(record),
         checks=tuple(_check(*item) for item in (verdicts or {}).items()),
-        measured=() if history is None else _measured(history),
+        measured=() if history is None else _function_rows(history),
         faults=() if history is None else history.effective_faults,
         files=files_of(run.path),
         has_report=run.report.is_file(),
-        under_way=under_way,
+        under_way=in_progress,
         problems=tuple(problems),
     )
 
@@ -133,20 +133,20 @@ def _history(run: RunDirectory) -> History | None:
     return history_of(read_journal(run.journal))
 
 
-def _word(verdict: Verdict | None, problems: list[str]) -> str:
+def _verdict_label(verdict: Verdict | None, problems: list[str]) -> str:
     if verdict is not None:
-        return word(verdict)
-    return UNREADABLE if problems else NOT_JUDGED
+        return verdict_name(verdict)
+    return UNREADABLE if problems else UNCHECKED
 
 
-def _description(verdict: Verdict | None, problems: list[str], *, under_way: bool) -> str:
+def _description(verdict: Verdict | None, problems: list[str], *, in_progress: bool) -> str:
     if isinstance(verdict, Valid):
         return "No violation was found."  # The page lists what each checker saw.
     if verdict is not None:
         return describe_verdict(verdict)
     if problems:
         return problems[0]
-    if under_way:
+    if in_progress:
         return "The run is still going on."
     return "The run was interrupted, or has not been judged yet."
 
@@ -167,13 +167,13 @@ def _check(name: str, verdict: Verdict) -> Check:
         kinds.update(anomaly.kind for anomaly in verdict.anomalies)
     return Check(
         name=name,
-        verdict=word(verdict),
-        remark=verdict_remark(verdict),
+        verdict=verdict_name(verdict),
+        remark=verdict_note(verdict),
         kinds=tuple(kinds.items()),
     )
 
 
-def _measured(history: History) -> tuple[FunctionRow, ...]:
+def _function_rows(history: History) -> tuple[FunctionRow, ...]:
     found = stats(history)
     return tuple(
         FunctionRow(f, counts, found.latency.get(f)) for f, counts in found.by_function.items()
@@ -181,16 +181,16 @@ def _measured(history: History) -> tuple[FunctionRow, ...]:
 
 
 def _rows(
-    left: Mapping[str, str], right: Mapping[str, str], meaning: Callable[[str], str]
+    left: Mapping[str, str], right: Mapping[str, str], key: Callable[[str], str]
 ) -> tuple[ComparisonRow, ...]:
     """Return a comparison row for each key of ``left`` or ``right``.
 
-    A row counts as different only if ``meaning`` gives different results for its two texts. This
+    A row counts as different only if ``key`` gives different results for its two texts. This
     lets callers ignore noise, such as latencies.
     """
     pairs = [(name, left.get(name, ""), right.get(name, "")) for name in {**left, **right}]
     return tuple(
-        ComparisonRow(name=name, left=one, right=other, differs=meaning(one) != meaning(other))
+        ComparisonRow(name=name, left=one, right=other, differs=key(one) != key(other))
         for name, one, other in pairs
     )
 

@@ -20,10 +20,10 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     LogAlarm,
     NodeDied,
     Note,
-    Opened,
     Settled,
     Stuck,
 )
@@ -32,15 +32,15 @@ from hearsay.histories.journal import decode_event
 from hearsay.report.wording import shorten
 from hearsay.runs.store import RunDirectory
 
-LOOK_AGAIN_S: Final = 0.5
-SILENCE_MAX_S: Final = 60.0
+POLL_INTERVAL_S: Final = 0.5
+IDLE_TIMEOUT_S: Final = 60.0
 """A run counts as ended when its journal has not grown for this long."""
 
 EVENTS_MAX: Final = 40
-SECONDS_MAX: Final = 120
+RATE_WINDOW_S: Final = 120
 """The rate of answers is reported for this many of the most recent seconds."""
 
-_BYTES_AT_ONCE: Final = 4 << 20
+_CHUNK_BYTES: Final = 4 << 20
 
 
 class Progress(Struct, frozen=True, kw_only=True):
@@ -68,27 +68,27 @@ class Progress(Struct, frozen=True, kw_only=True):
     judged: bool
 
 
-def is_under_way(run: RunDirectory) -> bool:
+def is_in_progress(run: RunDirectory) -> bool:
     """Return whether a run seems to be going on: unjudged, and with a journal that still grows."""
     try:
-        written = run.journal.stat().st_mtime
+        mtime_s = run.journal.stat().st_mtime
     except OSError:
         return False
-    return not run.verdict.exists() and utc_now().timestamp() - written < SILENCE_MAX_S
+    return not run.verdict.exists() and utc_now().timestamp() - mtime_s < IDLE_TIMEOUT_S
 
 
-class _Growing:
+class _FileTail:
     """Follows a growing file, like ``tail -f``, and returns each complete line once."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._offset = 0
-        self._torn = b""
+        self._partial_line = b""
 
-    def fresh_lines(self) -> list[bytes]:
+    def read_new_lines(self) -> list[bytes]:
         data = b"".join(_read_from(self._path, self._offset))
         self._offset += len(data)
-        *lines, self._torn = (self._torn + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         return lines
 
 
@@ -97,104 +97,104 @@ class ProgressReader:
 
     def __init__(self, run: RunDirectory) -> None:
         self._run = run
-        self._journal = _Growing(run.journal)
-        self._traces: dict[Path, _Growing] = {}
-        self._time = self._ok = self._failed = self._unknown = 0
+        self._journal = _FileTail(run.journal)
+        self._traces: dict[Path, _FileTail] = {}
+        self._time_ns = self._ok = self._failed = self._unknown = 0
         self._elected = (0, "")
         self._faults: dict[int, str] = {}
         self._events: deque[str] = deque(maxlen=EVENTS_MAX)
-        self._seconds: deque[tuple[int, bool]] = deque([(0, False)], maxlen=SECONDS_MAX)
+        self._buckets: deque[tuple[int, bool]] = deque([(0, False)], maxlen=RATE_WINDOW_S)
 
-    def look(self) -> Progress:
+    def poll(self) -> Progress:
         """Read what the run has written since the last call, and return its progress so far."""
         # Look for the verdict first: then all that was written before it is read below.
-        judged = self._run.verdict.exists()
-        for line in self._journal.fresh_lines():
+        has_verdict = self._run.verdict.exists()
+        for line in self._journal.read_new_lines():
             try:
-                self._saw(decode_event(line))
+                self._on_event(decode_event(line))
             except msgspec.DecodeError:
                 continue
-        self._look_for_leaders()
+        self._scan_elections()
         term, leader = self._elected
         return Progress(
-            time=self._time,
+            time=self._time_ns,
             ok=self._ok,
             failed=self._failed,
             unknown=self._unknown,
             leader=leader and f"{leader}, term {term}",
             faults=tuple(self._faults.values()),
-            seconds=tuple(self._seconds),
+            seconds=tuple(self._buckets),
             events=tuple(self._events),
-            judged=judged,
+            judged=has_verdict,
         )
 
-    def _look_for_leaders(self) -> None:
+    def _scan_elections(self) -> None:
         for path in self._run.nodes.glob("*/trace.jsonl"):
-            for line in self._traces.setdefault(path, _Growing(path)).fresh_lines():
+            for line in self._traces.setdefault(path, _FileTail(path)).read_new_lines():
                 if b'"role":"leader"' not in line:
                     continue
                 with suppress(msgspec.DecodeError):
                     elected = msgspec.json.decode(line, type=RoleChanged)
                     self._elected = max(self._elected, (elected.term, path.parent.name))
 
-    def _saw(self, event: Event) -> None:
-        if isinstance(event, Opened):
+    def _on_event(self, event: Event) -> None:
+        if isinstance(event, JournalHeader):
             return
-        self._reach(event.time)
+        self._advance_to(event.time)
         match event:
             case Invoked():
                 pass
             case Completed(outcome=outcome):
-                answers, has_fault = self._seconds[-1]
-                self._seconds[-1] = answers + isinstance(outcome, Ok), has_fault
+                answers, has_fault = self._buckets[-1]
+                self._buckets[-1] = answers + isinstance(outcome, Ok), has_fault
                 self._ok += isinstance(outcome, Ok)
                 self._failed += isinstance(outcome, Failed)
                 self._unknown += isinstance(outcome, Indeterminate)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes):
-                self._seconds[-1] = self._seconds[-1][0], True
+                self._buckets[-1] = self._buckets[-1][0], True
                 self._faults[fault] = f"{kind} {', '.join(nodes)}".strip()
-                self._say(event.time, f"{self._faults[fault]} begins")
+                self._add_line(event.time, f"{self._faults[fault]} begins")
             case FaultEnded(fault=fault):
-                self._say(event.time, f"{self._faults.pop(fault, 'a fault')} ended")
+                self._add_line(event.time, f"{self._faults.pop(fault, 'a fault')} ended")
             case NodeDied(node=node, status=status):
-                self._say(event.time, f"{node} died by itself: {status}")
+                self._add_line(event.time, f"{node} died by itself: {status}")
             case LogAlarm(node=node, line=line):
-                self._say(event.time, f"{node} logged: {line}")
+                self._add_line(event.time, f"{node} logged: {line}")
             case Stuck() | Settled() | Note():
-                self._say(event.time, event.words)
+                self._add_line(event.time, event.description)
             case _:
                 assert_never(event)
-        self._time = event.time
+        self._time_ns = event.time
 
-    def _reach(self, time: int) -> None:
-        """Extend the per-second counts of ok operations with zeros, up to ``time``."""
-        for _ in range(min(time // SECOND - self._time // SECOND, SECONDS_MAX)):
-            self._seconds.append((0, bool(self._faults)))
+    def _advance_to(self, time_ns: int) -> None:
+        """Extend the per-second counts of ok operations with zeros, up to ``time_ns``."""
+        for _ in range(min(time_ns // SECOND - self._time_ns // SECOND, RATE_WINDOW_S)):
+            self._buckets.append((0, bool(self._faults)))
 
-    def _say(self, time: int, text: str) -> None:
-        self._events.append(f"{time / 1e9:7.1f} s  {shorten(text)}")
+    def _add_line(self, time_ns: int, text: str) -> None:
+        self._events.append(f"{time_ns / 1e9:7.1f} s  {shorten(text)}")
 
 
-async def events_of(run: RunDirectory) -> AsyncIterator[str]:
+async def server_sent_events(run: RunDirectory) -> AsyncIterator[str]:
     """Yield a server-sent event whenever the run's progress changes, until the run is over."""
-    follower = ProgressReader(run)
-    before = None
+    reader = ProgressReader(run)
+    previous = None
     while True:
-        now = follower.look()
-        if now != before:
-            yield f"data: {msgspec.json.encode(now).decode()}\n\n"
-            before = now
-        if now.judged or not is_under_way(run):
+        progress = reader.poll()
+        if progress != previous:
+            yield f"data: {msgspec.json.encode(progress).decode()}\n\n"
+            previous = progress
+        if progress.judged or not is_in_progress(run):
             yield "event: over\ndata: {}\n\n"
             return
-        await pause(LOOK_AGAIN_S)
+        await pause(POLL_INTERVAL_S)
 
 
 def _read_from(path: Path, offset: int) -> Iterator[bytes]:
     try:
         with path.open("rb") as stream:
             stream.seek(offset)
-            while data := stream.read(_BYTES_AT_ONCE):
+            while data := stream.read(_CHUNK_BYTES):
                 yield data
     except FileNotFoundError:
         return

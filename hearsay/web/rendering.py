@@ -18,19 +18,19 @@ def render(template: str, **values: object) -> str:
     return _environment().get_template(template).render(**values)
 
 
-def static(name: str) -> str:
-    """Return a file of the folder ``static``."""
-    return templating.static("hearsay.web", name)
+def read_static(name: str) -> str:
+    """Return a file of the folder ``read_static``."""
+    return templating.read_static("hearsay.web", name)
 
 
 @cache
 def _environment() -> Environment:
-    made = templating.environment("hearsay.web", seconds=_seconds)
-    made.globals["style"] = static(STYLE)
-    return made
+    env = templating.jinja_environment("hearsay.web", seconds=_format_seconds)
+    env.globals["style"] = read_static(STYLE)
+    return env
 
 
-def _seconds(seconds: float) -> str:
+def _format_seconds(seconds: float) -> str:
     """Return a duration in words: "42.0 s", "12 min", "3 h 20 min"."""
     if seconds < 120:
         return describe_duration(round(seconds * 1e9))

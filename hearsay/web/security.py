@@ -10,13 +10,13 @@ from starlette.responses import (
 )
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from hearsay.base.own_pages import objection_to
+from hearsay.base.own_pages import check_origin
 
-POLICY: Final = (
+CSP: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"
     " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
-STORED_POLICY: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
+STORED_FILE_CSP: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
 """The Content-Security-Policy for stored HTML files: a sandbox, cut off from this site's origin."""
 
 _HEADERS: Final = {
@@ -28,7 +28,7 @@ _HEADERS: Final = {
 }
 
 
-class Guard:
+class SecurityMiddleware:
     """Middleware that refuses cross-site requests, and all methods except GET and HEAD.
 
     It adds the security headers to every response.
@@ -42,23 +42,23 @@ class Guard:
             await self._app(scope, receive, send)
             return
 
-        async def guarded(message: Message) -> None:
+        async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = MutableHeaders(scope=message)
-                headers.setdefault("content-security-policy", POLICY)
+                headers.setdefault("content-security-policy", CSP)
                 for name, value in _HEADERS.items():
                     headers[name] = value
             await send(message)
 
-        refusal = _refusal(scope)
-        app = self._app if refusal is None else refusal
-        await app(scope, receive, guarded)
+        rejection = _rejection(scope)
+        app = self._app if rejection is None else rejection
+        await app(scope, receive, send_with_headers)
 
 
-def _refusal(scope: Scope) -> PlainTextResponse | None:
-    objection = objection_to(scope)
-    if objection is not None:
-        status, reason = objection
+def _rejection(scope: Scope) -> PlainTextResponse | None:
+    denial = check_origin(scope)
+    if denial is not None:
+        status, reason = denial
         return PlainTextResponse(reason, status)
     if scope["method"] not in {"GET", "HEAD"}:
         return PlainTextResponse("These pages are read-only.", 405)

@@ -18,7 +18,7 @@ LINES_MAX: Final = 400
 
 LINE_CHARACTERS_MAX: Final = 2_000
 
-_SEEN: Final = (
+_ALLOWED_PATHS: Final = (
     re.compile(r"[^/]+/[^/]+/(run|schedule|verdict|shrunk)\.json"),
     re.compile(r"[^/]+/[^/]+/(journal\.jsonl|report\.html|test_shrunk\.py)"),
     re.compile(r"[^/]+/[^/]+/nodes/[^/]+/(trace\.jsonl|server\.log)"),
@@ -28,19 +28,19 @@ _SEEN: Final = (
 )
 
 
-def file_of(root: Path, name: str) -> Path | None:
+def resolve_allowed_file(root: Path, name: str) -> Path | None:
     """Return the file ``name`` below ``root``; ``None`` if there is none that may be shown.
 
     Links are resolved first, so that none leads out of the store.
     """
     try:
-        there = root.resolve()
-        path = (there / name).resolve(strict=True)
-        inside = path.relative_to(there).as_posix()
+        base = root.resolve()
+        path = (base / name).resolve(strict=True)
+        relative = path.relative_to(base).as_posix()
     except (OSError, ValueError, RuntimeError):
         return None
-    seen = any(pattern.fullmatch(inside) for pattern in _SEEN)
-    return path if seen and path.is_file() else None
+    is_allowed = any(pattern.fullmatch(relative) for pattern in _ALLOWED_PATHS)
+    return path if is_allowed and path.is_file() else None
 
 
 def files_of(run: Path) -> tuple[str, ...]:
@@ -54,7 +54,7 @@ def files_of(run: Path) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Lines:
+class FilePage:
     """A part of a text file.
 
     Attributes:
@@ -66,16 +66,16 @@ class Lines:
     more: int | None
 
 
-def lines_of(path: Path, first: int, text: str) -> Lines:
+def lines_of(path: Path, first: int, text: str) -> FilePage:
     """Return up to ``LINES_MAX`` lines that contain ``text``; ``first`` is the line to start at."""
     shown: list[tuple[int, str]] = []
     for number, line in _decoded(path):
         if number < first or text not in line:
             continue
         if len(shown) == LINES_MAX:
-            return Lines(shown=tuple(shown), more=number)
+            return FilePage(shown=tuple(shown), more=number)
         shown.append((number, shorten(line, LINE_CHARACTERS_MAX)))
-    return Lines(shown=tuple(shown), more=None)
+    return FilePage(shown=tuple(shown), more=None)
 
 
 def _decoded(path: Path) -> Iterator[tuple[int, str]]:

@@ -9,33 +9,35 @@ from typing import Final
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 
-_SILENCES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
+_STOPS_NODE: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
 
 
-def connected(faults: Iterable[FaultBegan], nodes: Iterable[str], keep: str = "") -> frozenset[str]:
-    """Return many of ``nodes`` that run and all hear each other; if it can be, with ``keep``."""
+def connected_nodes(
+    faults: Iterable[FaultBegan], nodes: Iterable[str], prefer: str = ""
+) -> frozenset[str]:
+    """Return many of ``nodes`` that run and all hear each other; if it can be, with ``prefer``."""
     rest = set(nodes)
     cuts = set[frozenset[str]]()
     for fault in faults:
         effects = effects_of(fault.kind)
-        rest.difference_update(fault.nodes if effects & _SILENCES else ())
+        rest.difference_update(fault.nodes if effects & _STOPS_NODE else ())
         cuts.update(map(frozenset, fault.cuts if effects & Effect.CUTS_LINKS else ()))
     while cut_off := Counter(node for cut in cuts if cut <= rest for node in cut):
-        rest.remove(max(cut_off, key=lambda node: (cut_off[node], node != keep, node)))
+        rest.remove(max(cut_off, key=lambda node: (cut_off[node], node != prefer, node)))
     return frozenset(rest)
 
 
-def is_clear_cut(fault: FaultBegan) -> bool:
+def is_hard_failure(fault: FaultBegan) -> bool:
     """Return whether ``fault`` puts nodes or links wholly out of action, and names them."""
     effects = effects_of(fault.kind)
-    return bool(effects & _SILENCES or (fault.cuts and effects & Effect.CUTS_LINKS))
+    return bool(effects & _STOPS_NODE or (fault.cuts and effects & Effect.CUTS_LINKS))
 
 
 def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> bool:
-    return 2 * len(connected(faults, nodes)) <= len(nodes)
+    return 2 * len(connected_nodes(faults, nodes)) <= len(nodes)
 
 
-def deposes(fault: FaultBegan, nodes: Collection[str]) -> bool:
+def forces_failover(fault: FaultBegan, nodes: Collection[str]) -> bool:
     """Return whether ``fault`` stops the leader or cuts it off, and leaves others to take over.
 
     That needs a majority, except in a pair of a primary and its standby.
@@ -44,6 +46,6 @@ def deposes(fault: FaultBegan, nodes: Collection[str]) -> bool:
         return False
     if len(nodes) == 2:
         standby = next(node for node in nodes if node != fault.leader)
-        return connected([fault], nodes, keep=standby) == {standby}
-    rest = connected([fault], nodes, keep=fault.leader)
+        return connected_nodes([fault], nodes, prefer=standby) == {standby}
+    rest = connected_nodes([fault], nodes, prefer=fault.leader)
     return fault.leader not in rest and 2 * len(rest) > len(nodes)

@@ -17,7 +17,7 @@ class Effect(Flag):
     """No known effect.  Histories of other tools have kinds of faults that are not listed here."""
     CUTS_LINKS = auto()
     """Links are cut, in one direction or both."""
-    DISTURBS_LINKS = auto()
+    DEGRADES_LINKS = auto()
     """Links are slow, lose, repeat or reorder messages, or refuse connections."""
     ENDS_PROCESS = auto()
     """The node's process ends when the fault begins."""
@@ -28,12 +28,12 @@ class Effect(Flag):
     """The node's clock jumps or runs at a wrong rate."""
     TURNS_CLOCK_BACK = auto()
     """The clock may go backwards."""
-    HINDERS_DISK = auto()
+    DEGRADES_DISK = auto()
     """Writes are slow or fail, and the node is told so."""
-    FORGETS = auto()
+    LOSES_DATA = auto()
     """Data that the disk had confirmed as durable may be lost."""
     CHANGES_MEMBERS = auto()
-    HANDS_OVER = auto()
+    TRANSFERS_LEADERSHIP = auto()
     """A working leader gives up its leadership to another node."""
 
 
@@ -41,37 +41,37 @@ _ENDS: Final = Effect.ENDS_PROCESS
 
 EFFECTS: Final = {
     "partition": Effect.CUTS_LINKS,
-    "partition:slow": Effect.DISTURBS_LINKS,
-    "slow": Effect.DISTURBS_LINKS,
-    "lossy": Effect.DISTURBS_LINKS,
-    "connections": Effect.DISTURBS_LINKS,
-    "calls": Effect.DISTURBS_LINKS,
+    "partition:slow": Effect.DEGRADES_LINKS,
+    "slow": Effect.DEGRADES_LINKS,
+    "lossy": Effect.DEGRADES_LINKS,
+    "connections": Effect.DEGRADES_LINKS,
+    "calls": Effect.DEGRADES_LINKS,
     "kill": _ENDS,
-    "kill:terminate": _ENDS | Effect.HANDS_OVER,
+    "kill:terminate": _ENDS | Effect.TRANSFERS_LEADERSHIP,
     "pause": Effect.PAUSES_PROCESS,
     "crash": Effect.MAY_END_PROCESS,
     "crash:torn": _ENDS,
     "power": _ENDS,
-    "disk": Effect.HINDERS_DISK,
-    "damage": _ENDS | Effect.FORGETS,
+    "disk": Effect.DEGRADES_DISK,
+    "damage": _ENDS | Effect.LOSES_DATA,
     "clock": Effect.SHIFTS_CLOCK | Effect.TURNS_CLOCK_BACK,
     "clock:rate": Effect.SHIFTS_CLOCK,
     "clock:drift": Effect.SHIFTS_CLOCK,
     "membership": Effect.CHANGES_MEMBERS,
-    "membership:transfer": Effect.HANDS_OVER,
-    "membership:replace": _ENDS | Effect.FORGETS | Effect.CHANGES_MEMBERS,
+    "membership:transfer": Effect.TRANSFERS_LEADERSHIP,
+    "membership:replace": _ENDS | Effect.LOSES_DATA | Effect.CHANGES_MEMBERS,
 }
 """The effects of each kind of fault, and of those variants that differ from their kind."""
 
 
-def effects_of(kind: str, unknown: Effect = Effect.NOTHING) -> Effect:
-    """Return what the fault that a journal calls ``kind`` does; ``unknown`` for no stock fault."""
-    return EFFECTS.get(kind, EFFECTS.get(kind.partition(":")[0], unknown))
+def effects_of(kind: str, default: Effect = Effect.NOTHING) -> Effect:
+    """Return what the fault that a journal calls ``kind`` does; ``default`` for no stock fault."""
+    return EFFECTS.get(kind, EFFECTS.get(kind.partition(":")[0], default))
 
 
-def may_forget(kind: str) -> bool:
+def may_lose_data(kind: str) -> bool:
     """Return whether the fault may destroy synced data, as any that is not a stock fault may."""
-    return Effect.FORGETS in effects_of(kind, Effect.FORGETS)
+    return Effect.LOSES_DATA in effects_of(kind, Effect.LOSES_DATA)
 
 
 FAILURE_MODES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS | Effect.CUTS_LINKS
@@ -81,4 +81,4 @@ FAILURE_MODES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS | Effect.CUTS
 def failure_mode(kind: str) -> Effect:
     """Return the one of ``FAILURE_MODES`` that a kind of fault causes without warning, if any."""
     effects = effects_of(kind)
-    return Effect.NOTHING if effects & Effect.HANDS_OVER else effects & FAILURE_MODES
+    return Effect.NOTHING if effects & Effect.TRANSFERS_LEADERSHIP else effects & FAILURE_MODES

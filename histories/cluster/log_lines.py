@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-_NEAR_THE_END: Final = 5
+_TAIL_LINES: Final = 5
 """A program may log some more lines while it shuts down; an older complaint was not fatal."""
 _CHARACTERS_MAX: Final = 200
 
@@ -68,21 +68,21 @@ class Frame(NamedTuple):
     function: str
 
 
-def fatal_line(lines: Sequence[str], *, may_be_any: bool = True) -> str:
+def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     """Return the line among a program's last ``lines`` that tells why it ended; "" if none does.
 
     It is the first JSON line with a fatal level, since later errors come from shutting down.
     Failing that, stack traces are left out.  Of the last few other lines, it is the last one with a
     word like "panic" or "fatal".  If none has one, it is the very last, provided that
-    ``may_be_any``.
+    ``fall_back_to_last``.
     """
     plain = dedent("\n".join(lines)).splitlines()
     for line in plain:
-        if _field(_decoded(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
+        if _field(_parse_json(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
             return line
-    said = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
-    fatal = [line for line in said[-_NEAR_THE_END:] if _sounds_fatal(line)]
-    return next(reversed(fatal or (said if may_be_any else ())), "")
+    messages = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
+    fatal = [line for line in messages[-_TAIL_LINES:] if _has_fatal_keyword(line)]
+    return next(reversed(fatal or (messages if fall_back_to_last else ())), "")
 
 
 def message_of(line: str) -> str:
@@ -90,7 +90,7 @@ def message_of(line: str) -> str:
 
     ``{"level": "fatal", "msg": "cannot open", "error": "bad CRC"}`` gives "cannot open: bad CRC".
     """
-    record = _decoded(line)
+    record = _parse_json(line)
     if not (message := _field(record, _MESSAGE_FIELDS)):
         return _COLOUR.sub("", line)
     error = _field(record, _ERROR_FIELDS)
@@ -101,34 +101,34 @@ def crash_frame(lines: Sequence[str]) -> Frame | None:
     """Return the program's innermost frame in the stack trace that comes with its fatal line."""
     if not (fatal := fatal_line(lines)):
         return None
-    if stack := _field(_decoded(fatal), _STACK_FIELDS):
+    if stack := _field(_parse_json(fatal), _STACK_FIELDS):
         return crash_frame(stack.splitlines())
-    at = max(number for number, line in enumerate(lines) if fatal in line)
+    index = max(number for number, line in enumerate(lines) if fatal in line)
     # Python prints the stack before the error, innermost last; all others after it.
-    before = takewhile(lambda line: line.startswith(" "), reversed(lines[:at]))
-    for line in (*(it for it in before if it.lstrip().startswith("File ")), *lines[at + 1 :]):
+    before = takewhile(lambda line: line.startswith(" "), reversed(lines[:index]))
+    for line in (*(it for it in before if it.lstrip().startswith("File ")), *lines[index + 1 :]):
         if (found := _FRAME.match(line)) and not _LIBRARY_FRAME.search(line):
             function = next(filter(None, found.groups()))
             return None if function == "<module>" else Frame(line, function)
     return None
 
 
-def without_numbers(line: str) -> str:
+def normalize_line(line: str) -> str:
     """Return ``line`` with "#" for what differs between runs: numbers, dates and absolute paths.
 
     "12:00:01 n2: no entry 0x1f in /data/log" becomes "#: no entry # in #".
     """
-    words = _VARYING.sub("#", _COLOUR.sub("", line))
-    words = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(words.split()))
-    return "".join(filter(str.isprintable, words))[:_CHARACTERS_MAX].strip()
+    text = _VARYING.sub("#", _COLOUR.sub("", line))
+    text = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(text.split()))
+    return "".join(filter(str.isprintable, text))[:_CHARACTERS_MAX].strip()
 
 
-def _sounds_fatal(line: str) -> bool:
+def _has_fatal_keyword(line: str) -> bool:
     """Return whether the message of a line, or its stack trace, has a word like "fatal"."""
-    return any(map(_FATAL.search, (message_of(line), _field(_decoded(line), _STACK_FIELDS))))
+    return any(map(_FATAL.search, (message_of(line), _field(_parse_json(line), _STACK_FIELDS))))
 
 
-def _decoded(line: str) -> dict[str, Any]:
+def _parse_json(line: str) -> dict[str, Any]:
     """Return the fields of a JSON log line; any other line has none."""
     try:
         return msgspec.json.decode(line, type=dict[str, Any])

@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Struct
 
 from hearsay.histories.errors import UnwritableHistory
-from hearsay.histories.journal import decoded, numbered_lines
+from hearsay.histories.journal import decode_line, numbered_lines
 
 MESSAGES_FILE: Final = "messages.jsonl"
 
@@ -25,7 +25,7 @@ FILE_BYTES_MAX: Final = 64 << 20
 """Once the file is this large, messages are only counted."""
 
 _COUNTS_BYTES_MAX: Final = 256
-_CUT: Final = "…"
+_ELLIPSIS: Final = "…"
 _IDS: Final = re.compile(r'"(msg_id|in_reply_to)":\s*\d+')
 _CLIENT: Final = re.compile(r"c\d+|clients")
 
@@ -48,13 +48,16 @@ class RecordedMessage(Struct, frozen=True, array_like=True):
     body: str
 
     @property
-    def is_cut(self) -> bool:
-        return self.body.endswith(_CUT)
+    def is_truncated(self) -> bool:
+        return self.body.endswith(_ELLIPSIS)
 
-    def names(self, element: object) -> bool:
+    def mentions(self, element: object) -> bool:
         """Return whether the body has ``element`` as a word, other than as the ID of a message."""
         word = re.escape(str(element))
-        return re.search(rf"(?<![\w.-]){word}(?![\w.{_CUT}])", _IDS.sub("", self.body)) is not None
+        return (
+            re.search(rf"(?<![\w.-]){word}(?![\w.{_ELLIPSIS}])", _IDS.sub("", self.body))
+            is not None
+        )
 
 
 class MessageCounts(Struct, frozen=True, kw_only=True):
@@ -80,8 +83,8 @@ class MessageWriter:
 
     def __init__(self, path: Path, bytes_max: int = FILE_BYTES_MAX) -> None:
         self._path = path
-        self._room = bytes_max
-        self._between_servers = self._in_all = 0
+        self._bytes_left = bytes_max
+        self._between_servers = self._total = 0
         self._failure: OSError | None = None
         try:
             self._file = path.open("wb", buffering=1 << 16)
@@ -91,31 +94,33 @@ class MessageWriter:
     def write(
         self,
         *,
-        departed: int,
-        arrived: int | None,
+        sent_ns: int,
+        arrived_ns: int | None,
         source: str,
         target: str,
         kind: str,
         body: bytes,
     ) -> None:
         """Record a message, once its fate is known; see ``RecordedMessage``.  This never raises."""
-        self._in_all += 1
+        self._total += 1
         self._between_servers += not (is_client(source) or is_client(target))
-        if self._room <= 0:
+        if self._bytes_left <= 0:
             return
-        text = body[:BODY_BYTES_MAX].decode(errors="replace") + _CUT * (len(body) > BODY_BYTES_MAX)
-        message = RecordedMessage(departed, arrived, source, target, kind[:BODY_BYTES_MAX], text)
+        text = body[:BODY_BYTES_MAX].decode(errors="replace") + _ELLIPSIS * (
+            len(body) > BODY_BYTES_MAX
+        )
+        message = RecordedMessage(sent_ns, arrived_ns, source, target, kind[:BODY_BYTES_MAX], text)
         try:
-            self._room -= self._file.write(msgspec.json.encode(message) + b"\n")
+            self._bytes_left -= self._file.write(msgspec.json.encode(message) + b"\n")
         except OSError as error:
-            self._room, self._failure = 0, error
+            self._bytes_left, self._failure = 0, error
 
     def close(self) -> None:
         """Write the counts and close the file; a second call does nothing."""
         if self._file.closed:
             return
-        self._room = 0
-        counts = MessageCounts(between_servers=self._between_servers, in_all=self._in_all)
+        self._bytes_left = 0
+        counts = MessageCounts(between_servers=self._between_servers, in_all=self._total)
         try:
             with self._file:
                 if self._failure is not None:
@@ -141,7 +146,7 @@ def read_messages(path: Path) -> Iterator[RecordedMessage]:
     decoder: msgspec.json.Decoder[RecordedMessage] = msgspec.json.Decoder(RecordedMessage)
     for number, line in numbered_lines(path):
         if line.endswith(b"\n") and not line.startswith(b"{"):
-            yield decoded(decoder.decode, line, str(path), number)
+            yield decode_line(decoder.decode, line, str(path), number)
 
 
 def read_counts(path: Path) -> MessageCounts | None:

@@ -31,7 +31,7 @@ _REQUIRED: Final = {
     "snapshot_installed": ("index",),
 }
 
-KINDS: Final[dict[str, type[NodeEvent]]] = {
+EVENT_TYPES: Final[dict[str, type[NodeEvent]]] = {
     kind.__struct_config__.tag: kind for kind in get_args(NodeEvent)
 }
 """The class of each kind of event, by its ``type``."""
@@ -82,14 +82,14 @@ class PartialTrace:
     """The steps of one node in its own order, and what else its ``file`` had.
 
     Attributes:
-        torn: The numbers of the lines that a kill cut short; they are left out.
-        unused: Each field that its kind of event does not have, with the first line that gives it.
+        torn_lines: The numbers of the lines that a kill cut short; they are left out.
+        unknown_fields: Each field that its kind of event does not have, with the first line that gives it.
     """
 
     file: str
     steps: tuple[PartialEvent, ...]
-    torn: tuple[int, ...]
-    unused: dict[str, int]
+    torn_lines: tuple[int, ...]
+    unknown_fields: dict[str, int]
 
 
 def required_fields(kind: str) -> tuple[str, ...]:
@@ -97,19 +97,19 @@ def required_fields(kind: str) -> tuple[str, ...]:
     return _REQUIRED.get(kind, ())
 
 
-def event_of(step: PartialEvent) -> NodeEvent | None:
+def to_node_event(step: PartialEvent) -> NodeEvent | None:
     """Return ``step`` as an event to show to people, or ``None`` if it says too little for that.
 
     Digests, which are never shown, become 0.  So does the term of an entry that is not given.
     """
     if step.at is None:
         return None
-    kind = KINDS[step.type]
+    kind = EVENT_TYPES[step.type]
     fields = {name: getattr(step, name) for name in kind.__struct_fields__}
     given = {name: value for name, value in fields.items() if value is not None}
-    blank = {"vote": None, "leader_term": None} | ({"term": 0} if "index" in fields else {})
+    defaults = {"vote": None, "leader_term": None} | ({"term": 0} if "index" in fields else {})
     hidden = {name: 0 for name in fields if name.endswith("digest")}
     try:
-        return msgspec.convert(blank | given | hidden | {"at": int(step.at)}, kind)
+        return msgspec.convert(defaults | given | hidden | {"at": int(step.at)}, kind)
     except msgspec.ValidationError:
         return None

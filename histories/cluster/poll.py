@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from hearsay.base.names import Nanos
 
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""
 
-_LEADING: Final = frozenset({LEADER, "leading", "primary", "master"})
+_LEADER_ALIASES: Final = frozenset({LEADER, "leading", "primary", "master"})
 _ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
 """What enumerations put before a role: "Role.LEADER", "StateLeader", "RAFT_STATE_LEADER"."""
 
@@ -66,15 +66,15 @@ class LogEntry(Struct, frozen=True, array_like=True):
 
 
 class _Poll(Struct, frozen=True, kw_only=True, tag_field="poll"):
-    """An answer that ``node`` gave at some time between ``asked`` and ``answered``.
+    """An answer that ``node`` gave at some time between ``requested`` and ``answered``.
 
-    Both times are on the journal's clock.  ``life`` is the number of the node's starts so far, from
+    Both times are on the journal's clock.  ``incarnation`` is the number of the node's starts so far, from
     1; the whole answer comes from that life.
     """
 
     node: str
-    life: int
-    asked: Nanos
+    incarnation: int = field(name="life")
+    requested: Nanos = field(name="asked")
     answered: Nanos
 
 
@@ -98,33 +98,33 @@ class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
 
     def log(self, previous: Sequence[LogEntry]) -> list[LogEntry]:
         """Return the whole log, given the one of the node's previous ``LogPoll``."""
-        return [*between(previous, *self.kept), *self.added]
+        return [*slice_log(previous, *self.kept), *self.added]
 
 
 NodePoll: TypeAlias = StatusPoll | LogPoll
 
 
-def role_of(word: str) -> str:
+def normalize_role(role: str) -> str:
     """Return ``LEADER`` for any spelling, such as "StateLeader"; other roles in lower case."""
-    word = _ROLE_PREFIX.sub("", word.strip().lower())
-    return LEADER if word in _LEADING else word
+    role = _ROLE_PREFIX.sub("", role.strip().lower())
+    return LEADER if role in _LEADER_ALIASES else role
 
 
-def difference(
+def diff_logs(
     previous: Sequence[LogEntry], log: Sequence[LogEntry]
 ) -> tuple[tuple[int, int], tuple[LogEntry, ...]]:
     """Return ``kept`` and ``added`` of the ``LogPoll`` that turns ``previous`` into ``log``."""
     if not log:
         return (0, 0), ()
-    same = 0
-    for old, new in zip(between(previous, log[0].index, log[-1].index + 1), log, strict=False):
+    common = 0
+    for old, new in zip(slice_log(previous, log[0].index, log[-1].index + 1), log, strict=False):
         if old != new:
             break
-        same += 1
-    return (log[0].index, log[same - 1].index + 1) if same else (0, 0), tuple(log[same:])
+        common += 1
+    return (log[0].index, log[common - 1].index + 1) if common else (0, 0), tuple(log[common:])
 
 
-def between(log: Sequence[LogEntry], start: int, stop: int) -> Sequence[LogEntry]:
+def slice_log(log: Sequence[LogEntry], start: int, stop: int) -> Sequence[LogEntry]:
     """Return the entries of ``log`` whose indexes are in ``range(start, stop)``."""
     index = attrgetter("index")
     return log[bisect_left(log, start, key=index) : bisect_left(log, stop, key=index)]

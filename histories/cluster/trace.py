@@ -76,7 +76,7 @@ class Voted(TraceEvent, frozen=True, tag="voted"):
     candidate: str
 
 
-class VoteTold(TraceEvent, frozen=True, tag="vote_told"):
+class VoteSent(TraceEvent, frozen=True, tag="vote_told"):
     """The node sends a reply that grants its vote."""
 
     term: int
@@ -115,7 +115,7 @@ class Persisted(TraceEvent, frozen=True, tag="persisted"):
     last_index: int
 
 
-class PositionTold(TraceEvent, frozen=True, tag="position_told"):
+class PositionSent(TraceEvent, frozen=True, tag="position_told"):
     """The node sends a message claiming that its log is durable up to entry ``last_index``."""
 
     term: int
@@ -237,11 +237,11 @@ NodeEvent: TypeAlias = (
     | TermAdopted
     | RoleChanged
     | Voted
-    | VoteTold
+    | VoteSent
     | Appended
     | Truncated
     | Persisted
-    | PositionTold
+    | PositionSent
     | Committed
     | Applied
     | Answered

@@ -13,7 +13,7 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     NodeEvent,
     Persisted,
-    PositionTold,
+    PositionSent,
     PullFailed,
     RoleChanged,
     SnapshotInstalled,
@@ -23,7 +23,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Truncated,
     Voted,
-    VoteTold,
+    VoteSent,
 )
 
 
@@ -31,11 +31,11 @@ def describe_event(event: NodeEvent) -> str:
     """Return an event in words, such as "appended entry 7 of term 2"."""
     match event:
         case Booted():
-            how = ", after it lost its disk" if event.recovering else ""
+            suffix = ", after it lost its disk" if event.recovering else ""
             return (
                 f"started as incarnation {event.incarnation} in term {event.term}, log up to"
                 f" {event.last_index} of term {event.last_term}, voters"
-                f" {', '.join(event.members) or 'unknown'}{how}"
+                f" {', '.join(event.members) or 'unknown'}{suffix}"
             )
         case TermAdopted(term=term):
             return f"adopted term {term}"
@@ -43,7 +43,7 @@ def describe_event(event: NodeEvent) -> str:
             return f"became {role.replace('_', '-')} in term {term}"
         case Voted(candidate=candidate, term=term):
             return f"decided to vote for {candidate} in term {term}"
-        case VoteTold(candidate=candidate, term=term):
+        case VoteSent(candidate=candidate, term=term):
             return f"sent its vote to {candidate} in term {term}"
         case Appended(index=index, term=term):
             return f"appended entry {_entry(index, term)}"
@@ -55,7 +55,7 @@ def describe_event(event: NodeEvent) -> str:
                 f"made durable: log up to {event.last_index} of term {event.last_term},"
                 f" current term {event.term}{vote}"
             )
-        case PositionTold():
+        case PositionSent():
             return f"told others that its log ends at {event.last_index} of term {event.last_term}"
         case Committed(index=index, term=term, leader_term=None):
             return f"learned that entries up to {_entry(index, term)} are committed"
@@ -77,8 +77,8 @@ def describe_event(event: NodeEvent) -> str:
         case SourceChosen(source=source):
             return f"pulls from {source}" if source else "pulls from nobody"
         case PullFailed(source=source, answered=answered):
-            why = "the logs do not match" if answered else "no answer"
-            return f"gave up a pull from {source}: {why}"
+            cause = "the logs do not match" if answered else "no answer"
+            return f"gave up a pull from {source}: {cause}"
         case MembershipChanged(voters=voters):
             return f"now regards {', '.join(voters)} as the voters"
         case _:

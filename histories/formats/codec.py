@@ -15,7 +15,7 @@ from hearsay.histories.call import Call, Outcome, StockCall, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 
-class Exchange(NamedTuple):
+class DecodedOp(NamedTuple):
     """A call and its outcome."""
 
     call: Call
@@ -25,14 +25,14 @@ class Exchange(NamedTuple):
 class LeftOut(NamedTuple):
     """Something in a file that the checkers do not get: an operation, an answer or a field.
 
-    Everything in a file is used, or named by one of these, or refused (``Unreadable``). The reason
+    Everything in a file is used, or named by one of these, or refused (``CodecError``). The reason
     is a plural noun phrase, such as "reads that answered nil". The verdict counts them by reason.
     """
 
     reason: str
 
 
-class Unreadable(Exception):
+class CodecError(Exception):
     """An entry does not fit the codec.  ``field`` names the offending field ("value", "f")."""
 
     def __init__(self, problem: str, entry: HistoryEntry, field: str = "value") -> None:
@@ -42,7 +42,7 @@ class Unreadable(Exception):
         self.field = field
 
 
-Reading: TypeAlias = Exchange | LeftOut
+Decoded: TypeAlias = DecodedOp | LeftOut
 
 
 def unknown_field(name: str) -> LeftOut:
@@ -66,7 +66,7 @@ class Vocabulary:
     has_user_calls: bool = False
     fields: frozenset[str] = frozenset()
 
-    def knows(self, call: Call) -> bool:
+    def allows(self, call: Call) -> bool:
         """Return whether this vocabulary has the function of ``call``, and those of its steps."""
         if not isinstance(call, StockCall):  # Its function may have the name of a stock call.
             return self.has_user_calls
@@ -86,7 +86,7 @@ class Codec(Protocol):
     def vocabulary(self) -> Vocabulary:
         """Return the calls that this codec produces."""
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
         """Return this codec, adapted to a file after looking at all its entries.
 
         For example, only the whole file shows whether all values are ``[key value]`` pairs.
@@ -97,23 +97,23 @@ class Codec(Protocol):
                 an unknown value, as in Knossos, and the read is left out.
         """
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         """Return the operations for a call: usually one, but many for the ``:drain`` of a queue.
 
         Whatever the two values say beyond these operations follows them, as ``LeftOut``.
 
         Args:
-            asked: The invocation.
-            answered: Its completion; ``None`` if there is none.
+            invocation: The invocation.
+            completion: Its completion; ``None`` if there is none.
 
         Raises:
-            Unreadable: The invocation or the completion does not fit this codec.
+            CodecError: The invocation or the completion does not fit this codec.
         """
 
 
 @runtime_checkable
-class Ambiguous(Protocol):
+class AmbiguousCodec(Protocol):
     """A codec that may find more than one sensible way to read a file."""
 
     def alternatives(self) -> Iterable[Codec]:
-        """Return a codec for each of the other ways; call this after ``suited_to``."""
+        """Return a codec for each of the other ways; call this after ``adapt_to``."""

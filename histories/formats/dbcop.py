@@ -13,12 +13,12 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.isolation import Transaction, completions
-from hearsay.histories.formats.jepsen import Strange
+from hearsay.histories.formats.isolation import Transaction, completion_entries
+from hearsay.histories.formats.jepsen import MalformedRecord
 
-_ABOUT_THE_TEST: Final = frozenset({"params", "info", "start", "end"})
+_METADATA_FIELDS: Final = frozenset({"params", "info", "start", "end"})
 
 
 def entries_of(values: Iterable[tuple[int, Data]], left_out: Counter[str]) -> list[HistoryEntry]:
@@ -27,36 +27,38 @@ def entries_of(values: Iterable[tuple[int, Data]], left_out: Counter[str]) -> li
     ``values`` are the sessions, or the one map around them, each with its index in the file.
 
     Raises:
-        Strange: A value is not what dbcop writes.
+        MalformedRecord: A value is not what dbcop writes.
     """
     transactions: list[Transaction] = []
     for session, (number, listed) in enumerate(_sessions(values)):
-        for at, transaction in enumerate(listed):
+        for index, transaction in enumerate(listed):
             try:
                 steps, is_committed = _transaction(transaction, left_out)
             except ValueError as error:
-                where = f"session {session + 1}, transaction {at + 1}"
-                raise Strange(f"{where}: {error}", number) from error
+                location = f"session {session + 1}, transaction {index + 1}"
+                raise MalformedRecord(f"{location}: {error}", number) from error
             if steps:
                 transactions.append(Transaction(number, session, is_committed, steps))
             else:
                 left_out["transactions without events"] += 1
-    return completions(transactions)
+    return completion_entries(transactions)
 
 
 def _sessions(values: Iterable[tuple[int, Data]]) -> Iterator[tuple[int, list[Data]]]:
     for number, value in values:
         match value:
-            case {"data": list(sessions), **rest} if not number and rest.keys() <= _ABOUT_THE_TEST:
+            case {"data": list(sessions), **rest} if not number and rest.keys() <= _METADATA_FIELDS:
                 pass
             case dict():
-                known = ", ".join(sorted(_ABOUT_THE_TEST))
-                raise Strange(f"dbcop writes one map, with no fields but data, {known}", number)
+                known = ", ".join(sorted(_METADATA_FIELDS))
+                raise MalformedRecord(
+                    f"dbcop writes one map, with no fields but data, {known}", number
+                )
             case _:
                 sessions = [value]
         for session in sessions:
             if not isinstance(session, list):
-                raise Strange("a session must be a list of transactions", number)
+                raise MalformedRecord("a session must be a list of transactions", number)
             yield number, session
 
 
@@ -64,13 +66,13 @@ def _transaction(value: Data, left_out: Counter[str]) -> tuple[list[list[Data]],
     """Return the steps of a transaction, and whether it committed.  Raises ValueError."""
     fields = dict(value) if isinstance(value, dict) else {}
     events = fields.pop("events", None)
-    done = fields.pop("committed" if "committed" in fields else "success", None)
-    if fields or not isinstance(events, list) or not isinstance(done, bool):
+    succeeded = fields.pop("committed" if "committed" in fields else "success", None)
+    if fields or not isinstance(events, list) or not isinstance(succeeded, bool):
         raise ValueError("it must have the fields events and committed, and no others")
     steps = [step for event in events if (step := _step(event))]
     if failed := len(events) - len(steps):
         left_out["events that failed"] += failed
-    return steps, done
+    return steps, succeeded
 
 
 def _step(event: Data) -> list[Data] | None:
@@ -84,7 +86,7 @@ def _step(event: Data) -> list[Data] | None:
             return ["w", key, value]
         case {"write": bool(writes), "variable": key, "value": value, **rest} if rest.keys() <= {
             "success"
-        } and isinstance(done := rest.get("success", True), bool):
-            return ["w" if writes else "r", key, value] if done else None
+        } and isinstance(succeeded := rest.get("success", True), bool):
+            return ["w" if writes else "r", key, value] if succeeded else None
         case _:
-            raise ValueError(f"{in_edn(event)[:80]} is not a read or a write of a variable")
+            raise ValueError(f"{to_edn(event)[:80]} is not a read or a write of a variable")

@@ -12,11 +12,11 @@ Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | No
 """A value that EDN and JSON have in common.
 
 Keywords, symbols, characters and strings become strings.  Vectors and lists become lists, and sets
-become ``Members``.  A map's key that is itself a list or a map is converted to a string.
+become ``EdnSet``.  A map's key that is itself a list or a map is converted to a string.
 """
 
 
-class Members(list["Data"]):
+class EdnSet(list["Data"]):
     """The elements of an EDN set.  They are in the order of the file, which means nothing."""
 
     __slots__ = ()
@@ -61,9 +61,9 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
 
 
 def freeze_data(data: Any) -> Any:
-    """Return ``Data`` as the value of a call or an answer.  Raises NotAValue."""
+    """Return ``Data`` as the value of a call or an answer.  Raises UnsupportedValue."""
     match data:
-        case Members():
+        case EdnSet():
             return frozenset(map(freeze_data, data))
         case list():
             return tuple(map(freeze_data, data))

@@ -22,17 +22,17 @@ import msgspec
 from msgspec import Struct, field
 
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.jepsen import Strange, number_clients
+from hearsay.histories.formats.jepsen import MalformedRecord, assign_process_ids
 
 _Steps: TypeAlias = "list[Data]"
-_TO_THE_END: Final = "\0"
+_OPEN_RANGE_END: Final = "\0"
 
 
-class _Part(Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+class _EtcdStruct(Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
     """A part of an operation, as declared in ``tests/robustness/model`` of etcd."""
 
 
-class _Value(_Part, frozen=True):
+class _Value(_EtcdStruct, frozen=True):
     """A short value, or the hash of a long one."""
 
     value: str = ""
@@ -42,7 +42,7 @@ class _Value(_Part, frozen=True):
         return f"hash {self.hash}" if self.hash else self.value
 
 
-class _Range(_Part, frozen=True):
+class _Range(_EtcdStruct, frozen=True):
     start: str = ""
     end: str = ""
     limit: int = 0
@@ -50,26 +50,26 @@ class _Range(_Part, frozen=True):
     revision: int = 0
 
 
-class _Change(_Part, frozen=True):
+class _Change(_EtcdStruct, frozen=True):
     key: str = ""
     value: _Value = _Value()
     lease: int = field(default=0, name="LeaseID")
 
 
-class _Action(_Part, frozen=True):
+class _Action(_EtcdStruct, frozen=True):
     type: Literal["range-operation", "put-operation", "delete-operation"]
     range: _Range | None = None
     put: _Change | None = None
     delete: _Change | None = None
 
 
-class _Condition(_Part, frozen=True):
+class _Condition(_EtcdStruct, frozen=True):
     key: str
     expected_revision: int = 0
     expected_version: int = 0
 
 
-class _Txn(_Part, frozen=True):
+class _Txn(_EtcdStruct, frozen=True):
     conditions: tuple[_Condition, ...] | None = None
     operations_on_success: tuple[_Action, ...] | None = None
     operations_on_failure: tuple[_Action, ...] | None = None
@@ -78,11 +78,11 @@ class _Txn(_Part, frozen=True):
         return (self.operations_on_failure if failure else self.operations_on_success) or ()
 
 
-class _Lease(_Part, frozen=True):
+class _Lease(_EtcdStruct, frozen=True):
     id: int = field(default=0, name="LeaseID")
 
 
-class _Request(_Part, frozen=True):
+class _Request(_EtcdStruct, frozen=True):
     type: Literal["range", "txn", "leaseGrant", "leaseRevoke", "defragment", "compact"]
     range: _Range | None = None
     txn: _Txn | None = None
@@ -92,26 +92,26 @@ class _Request(_Part, frozen=True):
     compact: Any = None
 
 
-class _Pair(_Part, frozen=True):
+class _KeyValue(_EtcdStruct, frozen=True):
     key: str
     value: _Value = _Value()
     mod_revision: int = 0
     version: int = 0
 
 
-class _Result(_Part, frozen=True):
-    pairs: tuple[_Pair, ...] | None = field(default=None, name="KVs")
+class _Result(_EtcdStruct, frozen=True):
+    pairs: tuple[_KeyValue, ...] | None = field(default=None, name="KVs")
     count: int = 0
     deleted: int = 0
 
 
-class _Results(_Part, frozen=True):
+class _TxnResponse(_EtcdStruct, frozen=True):
     failure: bool = False
     results: tuple[_Result, ...] | None = None
 
 
-class _Response(_Part, frozen=True):
-    txn: _Results | None = None
+class _Response(_EtcdStruct, frozen=True):
+    txn: _TxnResponse | None = None
     range: _Result | None = None
     revision: int = 0
     error: str = ""
@@ -130,7 +130,7 @@ class _Response(_Part, frozen=True):
         return bool(self.error) or self.persisted or self.partial_response
 
 
-class _Operation(_Part, frozen=True):
+class _Operation(_EtcdStruct, frozen=True):
     client_id: int
     input: _Request
     call: int
@@ -141,11 +141,11 @@ class _Operation(_Part, frozen=True):
     @property
     def actions(self) -> list[tuple[_Action, _Result]]:
         """Return what an answered request did, with the results.  Raises ValueError."""
-        asked, output = self.input, self.output
-        if asked.type == "range" and asked.range and output.range:
-            return [(_Action("range-operation", asked.range), output.range)]
-        if asked.type == "txn" and asked.txn and output.txn:
-            actions = asked.txn.branch(failure=output.txn.failure)
+        request, output = self.input, self.output
+        if request.type == "range" and request.range and output.range:
+            return [(_Action("range-operation", request.range), output.range)]
+        if request.type == "txn" and request.txn and output.txn:
+            actions = request.txn.branch(failure=output.txn.failure)
             results = output.txn.results or ()
             if len(actions) == len(results):
                 return list(zip(actions, results, strict=True))
@@ -165,17 +165,17 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
     Whatever they cannot express is counted in ``left_out``.
 
     Raises:
-        Strange: An operation is not what etcd writes.
+        MalformedRecord: An operation is not what etcd writes.
     """
     operations = sorted(map(_operation, enumerate(records)), key=lambda each: each[1].call)
     store = _Store([operation for _, operation in operations], left_out)
     entries: list[HistoryEntry] = []
     for number, operation in operations:
         error = operation.output.error or operation.output.client_error
-        for at, (kind, steps) in enumerate(store.transactions(operation)):
+        for index, (kind, steps) in enumerate(store.transactions(operation)):
             # Only one of the things that a request may have done can belong to its client.
-            process = -1 - len(entries) if at else operation.client_id
-            asked = HistoryEntry(
+            process = -1 - len(entries) if index else operation.client_id
+            invocation = HistoryEntry(
                 number=number,
                 process=process,
                 type="invoke",
@@ -183,9 +183,12 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
                 value=steps,
                 time=operation.call,
             )
-            ended = None if kind == "info" else operation.returned
-            entries += (asked, msgspec.structs.replace(asked, type=kind, time=ended, error=error))
-    return number_clients(entries)
+            completed_ns = None if kind == "info" else operation.returned
+            entries += (
+                invocation,
+                msgspec.structs.replace(invocation, type=kind, time=completed_ns, error=error),
+            )
+    return assign_process_ids(entries)
 
 
 def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
@@ -193,12 +196,14 @@ def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
     try:
         operation = msgspec.convert(value, _Operation)
     except msgspec.ValidationError as error:
-        raise Strange(f"not an operation of etcd's robustness tests: {error}", number) from error
+        raise MalformedRecord(
+            f"not an operation of etcd's robustness tests: {error}", number
+        ) from error
     try:
         if _is_answered(operation):
             _ = operation.actions
     except ValueError as error:
-        raise Strange(str(error), number, "Output") from error
+        raise MalformedRecord(str(error), number, "Output") from error
     return number, operation
 
 
@@ -216,14 +221,14 @@ class _Store:
     def __init__(self, operations: Sequence[_Operation], left_out: Counter[str]) -> None:
         self._left_out = left_out
         self._value_at: dict[tuple[str, int], str] = {}
-        self._leased: dict[int, dict[str, None]] = {}
+        self._keys_by_lease: dict[int, dict[str, None]] = {}
         keys: set[str] = set()
         for operation in operations:
             txn = operation.input.txn or _Txn()
             for action in (*txn.branch(failure=False), *txn.branch(failure=True)):
                 if put := _put(action):
                     keys.add(put.key)
-                    self._leased.setdefault(put.lease, {})[put.key] = None
+                    self._keys_by_lease.setdefault(put.lease, {})[put.key] = None
             if _is_answered(operation):
                 for action, result in operation.actions:
                     if put := _put(action):
@@ -238,21 +243,21 @@ class _Store:
 
     def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:
         """Return the transactions that an operation stands for, each with the type of its end."""
-        asked, output = operation.input, operation.output
+        request, output = operation.input, operation.output
         found: list[tuple[str, _Steps]] = []
-        reason = f"{asked.type} requests that show no value and change none"
-        if asked.type == "leaseRevoke" and asked.lease_revoke and asked.lease_revoke.id:
+        reason = f"{request.type} requests that show no value and change none"
+        if request.type == "leaseRevoke" and request.lease_revoke and request.lease_revoke.id:
             # A later put may have taken a key off the lease, so each deletion is only possible.
-            keys = self._leased.get(asked.lease_revoke.id, ())
+            keys = self._keys_by_lease.get(request.lease_revoke.id, ())
             found = [("info", [["w", key, None]]) for key in keys]
-        elif asked.type == "range" and asked.range and asked.range.revision:
+        elif request.type == "range" and request.range and request.range.revision:
             reason = "reads of past revisions"
         elif _is_answered(operation):
-            found = [("ok", [*self._compared(operation), *self._done(operation)])]
-        elif asked.type == "txn" and asked.txn:
-            branches = (False, True) if asked.txn.conditions else (False,)
+            found = [("ok", [*self._condition_reads(operation), *self._executed_steps(operation)])]
+        elif request.type == "txn" and request.txn:
+            branches = (False, True) if request.txn.conditions else (False,)
             found = [
-                ("info" if output.is_unknown else "fail", _writes(asked.txn.branch(failure=each)))
+                ("info" if output.is_unknown else "fail", _writes(request.txn.branch(failure=each)))
                 for each in branches
             ]
         found = [(kind, steps) for kind, steps in found if steps]
@@ -260,12 +265,12 @@ class _Store:
             self._left_out[reason] += 1
         return found
 
-    def _compared(self, operation: _Operation) -> Iterator[Data]:
+    def _condition_reads(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads that the conditions of an answered transaction amount to."""
-        asked, output = operation.input.txn, operation.output.txn
-        if asked is None or output is None:
+        request, output = operation.input.txn, operation.output.txn
+        if request is None or output is None:
             return
-        for each in asked.conditions or ():
+        for each in request.conditions or ():
             value = self._value_at.get((each.key, each.expected_revision))
             if (
                 output.failure
@@ -276,7 +281,7 @@ class _Store:
             else:
                 yield ["r", each.key, value if each.expected_revision else None]
 
-    def _done(self, operation: _Operation) -> Iterator[Data]:
+    def _executed_steps(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads and writes of an answered request."""
         for action, result in operation.actions:
             if action.type == "range-operation":
@@ -286,19 +291,19 @@ class _Store:
             else:
                 yield from _writes((action,))
 
-    def _reads(self, asked: _Range, pairs: Sequence[_Pair]) -> Iterator[Data]:
+    def _reads(self, request: _Range, pairs: Sequence[_KeyValue]) -> Iterator[Data]:
         """Yield a read of each key that a range returned, and of nil for each that it did not."""
         seen = {pair.key for pair in pairs}
-        if asked.keys_only and pairs:
+        if request.keys_only and pairs:
             self._left_out["keys that were listed without their values"] += len(pairs)
         else:
             for pair in pairs:
                 yield ["r", pair.key, str(pair.value)]
-        covered = [asked.start]
-        if asked.end:
-            end = max(seen) if 0 < asked.limit <= len(pairs) else asked.end
-            stop = None if end == _TO_THE_END else bisect_left(self._keys, end)
-            covered = self._keys[bisect_left(self._keys, asked.start) : stop]
+        covered = [request.start]
+        if request.end:
+            end = max(seen) if 0 < request.limit <= len(pairs) else request.end
+            stop = None if end == _OPEN_RANGE_END else bisect_left(self._keys, end)
+            covered = self._keys[bisect_left(self._keys, request.start) : stop]
         for key in covered:
             if key not in seen:
                 yield ["r", key, None]

@@ -22,25 +22,25 @@ import msgspec
 
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
-from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
-from hearsay.histories.formats.codec import Codec, Exchange, LeftOut, Unreadable, unknown_field
-from hearsay.histories.formats.codecs.base import in_edn, in_words
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
+from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, LeftOut, unknown_field
+from hearsay.histories.formats.codecs.base import to_edn, to_text
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.jepsen import Jepsen, Strange
+from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord
 from hearsay.histories.formats.jepsen_writer import NEMESIS, Line, lines_of
-from hearsay.histories.formats.syntax.edn import values
+from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.history import History
 from hearsay.histories.json_values import convert, to_json
 from hearsay.histories.op import Op, ProcessId, replace_fields
 
-_Exact: Final = tuple[int, StockCall, Outcome]
+_ExactOp: Final = tuple[int, StockCall, Outcome]
 """What the field ``:hearsay`` holds: a checksum of the entries, the call and its outcome."""
 
-_OURS: Final = "hearsay"
-EXPORT_BEGINS: Final = f"{{:f :{_OURS},"
+_HEARSAY_FIELD: Final = "hearsay"
+EXPORT_PREFIX: Final = f"{{:f :{_HEARSAY_FIELD},"
 """The text with which the export of a run begins."""
 
-_EDITED: Final = LeftOut(f"fields :{_OURS} of entries that were edited since the export")
+_EDITED: Final = LeftOut(f"fields :{_HEARSAY_FIELD} of entries that were edited since the export")
 
 
 class Export(NamedTuple):
@@ -58,81 +58,92 @@ def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Expo
         codec: The form in which the export will be read back.
         events: The journal, if the history is a run's. Without it, the export is plain.
     """
-    lines = lines_of(_unlabelled(history))
-    entries = list(Jepsen({}).entries(_parsed(lines)))
-    suited = codec.suited_to(entries)
+    lines = lines_of(_drop_store_name(history))
+    entries = list(JepsenReader({}).entries(_reparse(lines)))
+    adapted = codec.adapt_to(entries)
     exact: dict[int, str] = {}
-    for asked, answered in _calls(entries):
-        assert answered is not None, "the writer completes every call"
-        op = lines[answered.number].op
-        if op is not None and not _is_read_as(op, suited, asked, answered):
-            exchange = (_checksum(asked, answered), op.call, op.outcome)
-            exact[answered.number] = f", :{_OURS} {_quoted(to_json(exchange))}"
+    for invocation, completion in _pair_entries(entries):
+        assert completion is not None, "the writer completes every call"
+        op = lines[completion.number].op
+        if op is not None and not _round_trips(op, adapted, invocation, completion):
+            payload = (_checksum(invocation, completion), op.call, op.outcome)
+            exact[completion.number] = f", :{_HEARSAY_FIELD} {_encode_payload(to_json(payload))}"
     if events:
-        lines = [replace(line, more=line.more + exact.get(at, "")) for at, line in enumerate(lines)]
+        lines = [
+            replace(line, extra_fields=line.extra_fields + exact.get(at, ""))
+            for at, line in enumerate(lines)
+        ]
         lines += map(_line_of, (e for e in events if not isinstance(e, Invoked | Completed)))
         lines.sort(key=lambda line: (line.time, line.order))
     return Export([line.edn(index) for index, line in enumerate(lines)], len(exact))
 
 
-def opening_in(line: str) -> Opened | None:
-    """Return the ``Opened`` event in the first line of an export; ``None`` if there is none."""
+def parse_header(line: str) -> JournalHeader | None:
+    """Return the ``JournalHeader`` event in the first line of an export; ``None`` if there is none."""
     try:
-        (record,) = values(line)
-        return cast("Opened", _decoded(record["value"], Opened, 0, "value"))
-    except (ValueError, KeyError, RecursionError, Strange):
+        (record,) = parse_values(line)
+        return cast("JournalHeader", _decode_payload(record["value"], JournalHeader, 0, "value"))
+    except (ValueError, KeyError, RecursionError, MalformedRecord):
         return None
 
 
-def events_in(
-    maps: Iterable[tuple[int, Data]], codec: Codec, jepsen: Jepsen, left_out: Counter[str]
+def parse_events(
+    maps: Iterable[tuple[int, Data]], codec: Codec, jepsen: JepsenReader, left_out: Counter[str]
 ) -> dict[int, Event]:
     """Return the journal in the records of an export, in order, by the index of the record.
 
     Raises:
-        Strange, Unreadable: A record is malformed, or does not fit the form.
+        MalformedRecord, CodecError: A record is malformed, or does not fit the form.
     """
     records = dict(maps)
-    entries = list(jepsen.entries((at, _for_jepsen(each)) for at, each in records.items()))
-    suited = codec.suited_to(entries)
+    entries = list(jepsen.entries((at, _strip_hearsay_field(each)) for at, each in records.items()))
+    adapted = codec.adapt_to(entries)
     events: dict[int, Event] = {
-        entry.number: _decoded(entry.value, Event, entry.number, "value")
+        entry.number: _decode_payload(entry.value, Event, entry.number, "value")
         for entry in jepsen.nemesis
-        if entry.f == _OURS
+        if entry.f == _HEARSAY_FIELD
     }
     left_out.update(unknown_field(name).reason for entry in entries for name in entry.unused)
     op = 0
-    for asked, answered in _calls(entries):
-        record = None if answered is None else records[answered.number]
+    for invocation, completion in _pair_entries(entries):
+        record = None if completion is None else records[completion.number]
         fields = record if isinstance(record, dict) else {}
-        for at, reading in enumerate(_readings(suited, asked, answered, fields.get(_OURS))):
-            if isinstance(reading, LeftOut):
-                left_out[reading.reason] += 1
+        for at, decoded in enumerate(
+            _decode_entries(adapted, invocation, completion, fields.get(_HEARSAY_FIELD))
+        ):
+            if isinstance(decoded, LeftOut):
+                left_out[decoded.reason] += 1
                 continue
             if at:
-                raise Unreadable("stands for several operations, unlike any exported call", asked)
-            process = ProcessId(asked.process)
-            events[asked.number] = Invoked(
-                time=_time(asked), op=op, process=process, call=reading.call
+                raise CodecError(
+                    "stands for several operations, unlike any exported call", invocation
+                )
+            process = ProcessId(invocation.process)
+            events[invocation.number] = Invoked(
+                time=_time(invocation), op=op, process=process, call=decoded.call
             )
-            if answered is not None:
-                events[answered.number] = Completed(
-                    time=_time(answered),
+            if completion is not None:
+                events[completion.number] = Completed(
+                    time=_time(completion),
                     op=op,
                     process=process,
-                    outcome=reading.outcome,
-                    node=answered.node,
+                    outcome=decoded.outcome,
+                    node=completion.node,
                 )
             op += 1
     return dict(sorted(events.items()))
 
 
-def _for_jepsen(record: Data) -> Data:
+def _strip_hearsay_field(record: Data) -> Data:
     """Return a record without the field that only we read."""
-    return {k: v for k, v in record.items() if k != _OURS} if isinstance(record, dict) else record
+    return (
+        {k: v for k, v in record.items() if k != _HEARSAY_FIELD}
+        if isinstance(record, dict)
+        else record
+    )
 
 
-def _unlabelled(history: History) -> History:
+def _drop_store_name(history: History) -> History:
     """Drop the name of the store from all transactions, if there is just one; it means nothing."""
     stores = {op.call.key for op in history.ops if isinstance(op.call, Txn | Transfer)}
     if len(stores) != 1 or not all(isinstance(op.call, Txn | Transfer) for op in history.ops):
@@ -142,65 +153,69 @@ def _unlabelled(history: History) -> History:
     return replace(history, ops=ops)
 
 
-def _parsed(lines: Sequence[Line]) -> Iterable[tuple[int, Data]]:
-    return enumerate(values("\n".join(line.edn(at) for at, line in enumerate(lines))))
+def _reparse(lines: Sequence[Line]) -> Iterable[tuple[int, Data]]:
+    return enumerate(parse_values("\n".join(line.edn(at) for at, line in enumerate(lines))))
 
 
-def _calls(entries: Iterable[HistoryEntry]) -> Iterable[tuple[HistoryEntry, HistoryEntry | None]]:
+def _pair_entries(
+    entries: Iterable[HistoryEntry],
+) -> Iterable[tuple[HistoryEntry, HistoryEntry | None]]:
     """Return each invocation with its completion, in the order of the invocations."""
     calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
-    calling: dict[int, HistoryEntry] = {}
+    pending: dict[int, HistoryEntry] = {}
     for entry in entries:
         if entry.type == "invoke":
-            calling[entry.process] = entry
+            pending[entry.process] = entry
             calls[entry.number] = entry, None
-        elif (asked := calling.pop(entry.process, None)) is not None and asked.f == entry.f:
-            calls[asked.number] = asked, entry
+        elif (
+            invocation := pending.pop(entry.process, None)
+        ) is not None and invocation.f == entry.f:
+            calls[invocation.number] = invocation, entry
         else:
-            raise Unreadable("completes no call", entry, "process")
+            raise CodecError("completes no call", entry, "process")
     return calls.values()
 
 
-def _is_read_as(op: Op, codec: Codec, asked: HistoryEntry, answered: HistoryEntry) -> bool:
+def _round_trips(op: Op, codec: Codec, invocation: HistoryEntry, completion: HistoryEntry) -> bool:
     try:
-        return list(codec.read(asked, answered)) == [Exchange(op.call, op.outcome)]
-    except Unreadable:
+        return list(codec.read(invocation, completion)) == [DecodedOp(op.call, op.outcome)]
+    except CodecError:
         return False
 
 
-def _readings(
-    codec: Codec, asked: HistoryEntry, answered: HistoryEntry | None, exact: Data
-) -> Iterable[Exchange | LeftOut]:
-    if answered is None or exact is None:
-        return codec.read(asked, answered)
-    checksum, call, outcome = _decoded(exact, _Exact, answered.number, _OURS)
-    if checksum != _checksum(asked, answered):
-        return *codec.read(asked, answered), _EDITED
-    return (Exchange(call, outcome),)
+def _decode_entries(
+    codec: Codec, invocation: HistoryEntry, completion: HistoryEntry | None, exact: Data
+) -> Iterable[DecodedOp | LeftOut]:
+    if completion is None or exact is None:
+        return codec.read(invocation, completion)
+    checksum, call, outcome = _decode_payload(exact, _ExactOp, completion.number, _HEARSAY_FIELD)
+    if checksum != _checksum(invocation, completion):
+        return *codec.read(invocation, completion), _EDITED
+    return (DecodedOp(call, outcome),)
 
 
-def _checksum(asked: HistoryEntry, answered: HistoryEntry) -> int:
+def _checksum(invocation: HistoryEntry, completion: HistoryEntry) -> int:
     """Return a number that changes if somebody edits the call or its answer."""
-    return zlib.crc32(in_edn([asked.value, answered.type, answered.value]).encode())
+    return zlib.crc32(to_edn([invocation.value, completion.type, completion.value]).encode())
 
 
 def _line_of(event: Event) -> Line:
-    time, order = (Nanos(0), (-1,)) if isinstance(event, Opened) else (event.time, (3,))
-    return Line(time, order, NEMESIS, "info", _OURS, _quoted(event))
+    time, order = (Nanos(0), (-1,)) if isinstance(event, JournalHeader) else (event.time, (3,))
+    return Line(time, order, NEMESIS, "info", _HEARSAY_FIELD, _encode_payload(event))
 
 
-def _quoted(value: object) -> str:
-    return in_edn(msgspec.json.encode(value).decode())
+def _encode_payload(value: object) -> str:
+    return to_edn(msgspec.json.encode(value).decode())
 
 
-def _decoded(text: Data, kind: Any, number: int, field: str) -> Any:
+def _decode_payload(text: Data, kind: Any, number: int, field: str) -> Any:
     try:
-        return convert(msgspec.json.decode(in_words(text)), kind)
+        return convert(msgspec.json.decode(to_text(text)), kind)
     except msgspec.DecodeError as error:
-        raise Strange(f"is not what Hearsay exports: {error}", number, field) from error
+        raise MalformedRecord(f"is not what Hearsay exports: {error}", number, field) from error
 
 
 def _time(entry: HistoryEntry) -> Nanos:
     if not isinstance(entry.time, int):
-        raise Unreadable("must be a whole number of nanoseconds", entry, "time")
+        raise CodecError("must be a whole number of nanoseconds", entry, "time")
     return Nanos(entry.time)

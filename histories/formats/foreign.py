@@ -11,20 +11,20 @@ from typing import Final
 
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import dbcop, isolation, porcupine
-from hearsay.histories.formats.codec import Codec, Unreadable
+from hearsay.histories.formats.codec import Codec, CodecError
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.exported import events_in
-from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
+from hearsay.histories.formats.exported import parse_events
+from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.formats.logs import LogFile
 from hearsay.histories.formats.operations import Assembled, assemble
-from hearsay.histories.formats.record_file import Documents
-from hearsay.histories.formats.source import Place, Progress, TextFile
-from hearsay.histories.formats.syntax.edn import values
+from hearsay.histories.formats.record_file import RecordFile
+from hearsay.histories.formats.source import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.history import History
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 
-_LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
-_WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page", "etcd-report")
+_LOG_FORMATS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
+_UNORDERED_FORMATS: Final = ("porcupine-json", "porcupine-page", "etcd-report")
 """Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
 
@@ -43,7 +43,7 @@ def read_foreign(
     format_: str,
     codec: Codec,
     *,
-    renamed: Mapping[str, str],
+    renames: Mapping[str, str],
     time_unit: str | None,
     progress: Progress,
 ) -> Assembled:
@@ -54,22 +54,22 @@ def read_foreign(
     Raises:
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
-    with _placed(sources, format_):
-        parsed = _parse(sources, format_, renamed, progress)
-        made = assemble(
+    with _locate_errors(sources, format_):
+        parsed = _parse(sources, format_, renames, progress)
+        assembled = assemble(
             parsed.entries,
             codec,
             nemesis=parsed.nemesis,
             unparsed=parsed.left_out,
             nil_is_absent=format_.startswith("porcupine"),
-            in_order=format_ not in _WITHOUT_ORDER,
+            in_order=format_ not in _UNORDERED_FORMATS,
             time_unit=time_unit or ("ns" if format_ == "etcd-report" else None),
         )
-    return made._replace(notes=(*parsed.notes, *made.notes))
+    return assembled._replace(notes=(*parsed.notes, *assembled.notes))
 
 
 def read_export(
-    source: TextFile, codec: Codec, renamed: Mapping[str, str], progress: Progress
+    source: TextFile, codec: Codec, renames: Mapping[str, str], progress: Progress
 ) -> tuple[History, tuple[Event, ...], tuple[tuple[str, int], ...]]:
     """Read the export of a run; return its history, its journal, and what was left out.
 
@@ -77,55 +77,59 @@ def read_export(
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
     left_out = Counter[str]()
-    with _placed([source], "jepsen-edn"):
-        events = events_in(Documents(source).maps(progress), codec, Jepsen(renamed), left_out)
-    history = pair(events.values(), file=str(source.path), lines=(at + 1 for at in events))
+    with _locate_errors([source], "jepsen-edn"):
+        events = parse_events(
+            RecordFile(source).records(progress), codec, JepsenReader(renames), left_out
+        )
+    history = pair_events(events.values(), file=str(source.path), lines=(at + 1 for at in events))
     return history, tuple(events.values()), tuple(left_out.items())
 
 
 @contextmanager
-def _placed(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
+def _locate_errors(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
     """Turn an error about a record into a ``MalformedHistory`` with its line and column."""
     try:
         yield
-    except Strange as strange:
-        source, place = _place(sources, format_, strange.number, strange.field)
-        raise source.error_at(strange.problem, place, strange.field or None) from strange
-    except Unreadable as error:
-        source, place = _place(sources, format_, error.entry.number, error.field)
-        raise source.error_at(error.problem, place, error.field) from error
+    except MalformedRecord as malformed:
+        source, location = _locate(sources, format_, malformed.number, malformed.field)
+        raise source.error_at(malformed.problem, location, malformed.field or None) from malformed
+    except CodecError as error:
+        source, location = _locate(sources, format_, error.entry.number, error.field)
+        raise source.error_at(error.problem, location, error.field) from error
     except RecursionError as error:
-        raise Documents(sources[0]).too_deep() from error
+        raise RecordFile(sources[0]).nesting_error() from error
 
 
 def _parse(
-    sources: Sequence[TextFile], format_: str, renamed: Mapping[str, str], progress: Progress
+    sources: Sequence[TextFile], format_: str, renames: Mapping[str, str], progress: Progress
 ) -> _Parsed:
-    """Parse the files of a history.  A malformed record raises ``Strange``."""
+    """Parse the files of a history.  A malformed record raises ``MalformedRecord``."""
     source = sources[0]
     parsed = _Parsed()
     match format_:
         case "porcupine-json":
-            maps = Documents(source).maps(progress)
-            parsed.entries = porcupine.entries_of(porcupine.operations_of(maps, renamed))
+            maps = RecordFile(source).records(progress)
+            parsed.entries = porcupine.entries_of(porcupine.operations_of(maps, renames))
         case "porcupine-events":
-            parsed.entries = porcupine.entries_of_events(Documents(source).maps(progress), renamed)
+            parsed.entries = porcupine.entries_of_events(
+                RecordFile(source).records(progress), renames
+            )
         case "porcupine-page":
-            parsed.entries = porcupine.entries_of(_shown(source, renamed, progress))
+            parsed.entries = porcupine.entries_of(_porcupine_page_ops(source, renames, progress))
         case "etcd-report":
             from hearsay.histories.formats import etcd  # noqa: PLC0415  Few files need its types.
 
-            records = chain.from_iterable(Documents(each).maps(progress) for each in sources)
+            records = chain.from_iterable(RecordFile(each).records(progress) for each in sources)
             parsed.entries = etcd.entries_of((record for _, record in records), parsed.left_out)
             parsed.notes += etcd.notes_on([each.path for each in sources])
         case "dbcop-json":
-            parsed.entries = dbcop.entries_of(Documents(source).maps(progress), parsed.left_out)
+            parsed.entries = dbcop.entries_of(RecordFile(source).records(progress), parsed.left_out)
         case "isolation-text":
             parsed.entries = isolation.entries_of(source.lines(progress))
         case _:
-            file = _log(source, format_) if format_ in _LOGS else Documents(source)
-            jepsen = Jepsen(renamed)
-            parsed.entries = number_clients(list(jepsen.entries(file.maps(progress))))
+            file = _log_file(source, format_) if format_ in _LOG_FORMATS else RecordFile(source)
+            jepsen = JepsenReader(renames)
+            parsed.entries = assign_process_ids(list(jepsen.entries(file.records(progress))))
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
             if isinstance(file, LogFile):
                 parsed.left_out += file.left_out
@@ -138,38 +142,42 @@ def _parse(
     return parsed
 
 
-def _log(source: TextFile, format_: str) -> LogFile:
-    return LogFile(source, logged=format_ != "jepsen-text", mixed=format_ == "jepsen-log")
+def _log_file(source: TextFile, format_: str) -> LogFile:
+    return LogFile(
+        source, has_prefix=format_ != "jepsen-text", has_other_lines=format_ == "jepsen-log"
+    )
 
 
-def _shown(
-    source: TextFile, renamed: Mapping[str, str], progress: Progress
+def _porcupine_page_ops(
+    source: TextFile, renames: Mapping[str, str], progress: Progress
 ) -> Iterator[porcupine.Operation]:
     """Yield the operations in an HTML visualization written by Porcupine."""
     for number, line in enumerate(source.lines(progress)):
         if found := porcupine.PAGE_DATA.fullmatch(line):
             try:
-                (page,) = values(found["data"])
+                (page,) = parse_values(found["data"])
             except ValueError as error:
-                raise Strange("the data in Porcupine's HTML page is not JSON", number) from error
-            yield from porcupine.operations_on(page, number, renamed)
+                raise MalformedRecord(
+                    "the data in Porcupine's HTML page is not JSON", number
+                ) from error
+            yield from porcupine.operations_from_page(page, number, renames)
             return
-    raise Strange("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
+    raise MalformedRecord("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
 
 
-def _place(
+def _locate(
     sources: Sequence[TextFile], format_: str, number: int, name: str
-) -> tuple[TextFile, Place]:
+) -> tuple[TextFile, Location]:
     """Return the file, line and column of a field of the entry with the index ``number``."""
     for source in sources[:-1]:
-        count = sum(1 for _ in Documents(source).maps())
+        count = sum(1 for _ in RecordFile(source).records())
         if number < count:
             break
         number -= count
     else:
         source = sources[-1]
-    if format_ in _LOGS:
-        return source, _log(source, format_).place_of(number, name)
+    if format_ in _LOG_FORMATS:
+        return source, _log_file(source, format_).locate(number, name)
     if format_ in {"porcupine-page", "isolation-text"}:
-        return source, Place(number + 1, 1)
-    return source, Documents(source).place_of(number, name)
+        return source, Location(number + 1, 1)
+    return source, RecordFile(source).locate(number, name)

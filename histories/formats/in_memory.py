@@ -20,17 +20,17 @@ from typing import Any, Final, Self
 from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
-from hearsay.histories.call import Call, Ok, Txn, answers_with, function_of
-from hearsay.histories.errors import MalformedHistory, NotAValue
-from hearsay.histories.formats.codec import Codec, Exchange, Unreadable, Vocabulary
+from hearsay.histories.call import Call, Ok, Txn, function_of, is_valid_answer_count
+from hearsay.histories.errors import MalformedHistory, UnsupportedValue
+from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
-from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
-from hearsay.histories.formats.jepsen import Jepsen, Strange, number_clients
+from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
+from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.formats.operations import Assembled, assemble
-from hearsay.histories.formats.read import Reading
+from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields
-from hearsay.histories.time_units import guess_unit, origin_of
+from hearsay.histories.time_units import guess_unit, time_origin
 from hearsay.histories.values import freeze, freeze_call
 
 _TYPES: Final = {
@@ -40,9 +40,11 @@ _TYPES: Final = {
 }
 """Jepsen's type of completion for each word that an ``outcome`` may be."""
 
-_OUTCOME: Final = ("outcome", "type", "status")
-_RESULT: Final = ("result", "output", "answer")
-_OF_THE_OPERATION: Final = frozenset({"start", "end", "error", "call", *_OUTCOME, *_RESULT})
+_OUTCOME_FIELDS: Final = ("outcome", "type", "status")
+_RESULT_FIELDS: Final = ("result", "output", "answer")
+_OPERATION_FIELDS: Final = frozenset(
+    {"start", "end", "error", "call", *_OUTCOME_FIELDS, *_RESULT_FIELDS}
+)
 
 
 def read_items(
@@ -51,34 +53,34 @@ def read_items(
     *,
     rename: Mapping[str, str],
     time_unit: str | None = None,
-) -> Reading:
+) -> ParsedHistory:
     """Read the items, which are all of the same shape; the arguments are as for ``read_history``.
 
     Raises:
         MalformedHistory: The message names the item, by its index, and the field.
     """
     if isinstance(items, History):
-        return Reading(items, "History")
+        return ParsedHistory(items, "History")
     ops = [item for item in items if isinstance(item, Op)]
     if len(ops) == len(items):
-        return Reading(_from_zero(History.of(ops)), "Op objects")
+        return ParsedHistory(_rebase_times(History.of(ops)), "Op objects")
     try:
-        if are_entries(items):
-            made = _assemble_entries(items, codec, Jepsen(rename), time_unit)
+        if are_jepsen_entries(items):
+            assembled = _assemble_entries(items, codec, JepsenReader(rename), time_unit)
         else:
-            made = _assemble_operations(items, codec, Jepsen(rename), time_unit)
-    except Strange as error:
-        raise _in_item(error.number, error.field, error.problem) from error
-    except Unreadable as error:
+            assembled = _assemble_operations(items, codec, JepsenReader(rename), time_unit)
+    except MalformedRecord as error:
+        raise _item_error(error.number, error.field, error.problem) from error
+    except CodecError as error:
         field = error.field
-        if field == "time" and not are_entries(items):
+        if field == "time" and not are_jepsen_entries(items):
             field = "start" if error.entry.type == "invoke" else "end"
-        raise _in_item(error.entry.number, field, error.problem) from error
-    return Reading(format="dicts", **made._asdict())
+        raise _item_error(error.entry.number, field, error.problem) from error
+    return ParsedHistory(format="dicts", **assembled._asdict())
 
 
-def _from_zero(history: History) -> History:
-    if not (origin := origin_of(history.ops[0].invoked) if history.ops else 0):
+def _rebase_times(history: History) -> History:
+    if not (origin := time_origin(history.ops[0].invoked) if history.ops else 0):
         return history
 
     def shifted(time: Nanos) -> Nanos:
@@ -91,44 +93,46 @@ def _from_zero(history: History) -> History:
     return History(tuple(ops))
 
 
-def are_entries(items: History | Sequence[object]) -> bool:
+def are_jepsen_entries(items: History | Sequence[object]) -> bool:
     """Return whether the items are Jepsen's entries, which have a type and no start."""
     if isinstance(items, History) or not items or not isinstance(items[0], Mapping):
         return False
     return "type" in items[0] and not any(isinstance(i, Mapping) and "start" in i for i in items)
 
 
-def _in_item(number: int, field: str, problem: str) -> MalformedHistory:
+def _item_error(number: int, field: str, problem: str) -> MalformedHistory:
     return MalformedHistory(problem, file=f"item {number}", field=field or None)
 
 
 def _assemble_entries(
-    items: Sequence[object], codec: Codec, jepsen: Jepsen, unit: str | None
+    items: Sequence[object], codec: Codec, jepsen: JepsenReader, unit: str | None
 ) -> Assembled:
     maps = ((number, _fields(item, number)) for number, item in enumerate(items))
-    entries = number_clients(list(jepsen.entries(maps)))
-    made = assemble(entries, codec, nemesis=jepsen.nemesis, time_unit=unit)
-    return made._replace(notes=(*sorted(jepsen.notes), *made.notes))
+    entries = assign_process_ids(list(jepsen.entries(maps)))
+    assembled = assemble(entries, codec, nemesis=jepsen.nemesis, time_unit=unit)
+    return assembled._replace(notes=(*sorted(jepsen.notes), *assembled.notes))
 
 
 def _assemble_operations(
-    items: Sequence[object], codec: Codec, jepsen: Jepsen, unit: str | None
+    items: Sequence[object], codec: Codec, jepsen: JepsenReader, unit: str | None
 ) -> Assembled:
     operations = [_fields(item, number) for number, item in enumerate(items)]
     pairs = [_entries(fields, number, jepsen) for number, fields in enumerate(operations)]
     pairs.sort(key=lambda pair: (pair[0].time, pair[1].time))
-    entries = number_clients([entry for pair in pairs for entry in pair])
+    entries = assign_process_ids([entry for pair in pairs for entry in pair])
     times: list[Any] = [entry.time for entry in entries]
     unit = unit or guess_unit(times) or ("s" if float in map(type, times) else None)
     if any("call" in fields for fields in operations):
-        codec = _GivenCalls(operations)
+        codec = _CallObjectCodec(operations)
     return assemble(entries, codec, nil_is_absent=True, in_order=False, time_unit=unit)
 
 
 def _fields(item: object, number: int) -> dict[Any, Any]:
     """Return a dict with values such as a file's parser gives."""
     if not isinstance(item, Mapping):
-        raise Strange(f"{item!r:.60} is not a dict; give only dicts, or only Op objects", number)
+        raise MalformedRecord(
+            f"{item!r:.60} is not a dict; give only dicts, or only Op objects", number
+        )
     fields: dict[Any, Any] = {}
     for name, value in item.items():
         try:
@@ -141,95 +145,105 @@ def _fields(item: object, number: int) -> dict[Any, Any]:
             elif name == "end" and isinstance(value, Real) and not math.isfinite(value):
                 fields[name] = None  # A data frame has NaN in an empty cell.
             else:
-                fields[name] = _data(freeze(value))
-        except NotAValue as error:
-            raise Strange(str(error), number, str(name)) from error
+                fields[name] = _to_data(freeze(value))
+        except UnsupportedValue as error:
+            raise MalformedRecord(str(error), number, str(name)) from error
     return fields
 
 
-def _data(value: Any) -> Any:
+def _to_data(value: Any) -> Any:
     match value:
         case tuple():
-            return list(map(_data, value))
+            return list(map(_to_data, value))
         case frozenset():
-            return Members(map(_data, sorted(value, key=repr)))
+            return EdnSet(map(_to_data, sorted(value, key=repr)))
         case dict():
-            return {key: _data(part) for key, part in value.items()}
+            return {key: _to_data(part) for key, part in value.items()}
         case _:
             return value
 
 
 def _entries(
-    fields: Mapping[Any, Any], number: int, jepsen: Jepsen
+    fields: Mapping[Any, Any], number: int, jepsen: JepsenReader
 ) -> tuple[HistoryEntry, HistoryEntry]:
     """Return the invocation and the completion of an operation."""
     start, end = fields.get("start"), fields.get("end")
     if start is None:
-        raise Strange("is missing: each operation needs the time when it began", number, "start")
+        raise MalformedRecord(
+            "is missing: each operation needs the time when it began", number, "start"
+        )
     for name, time in (("start", start), ("end", start if end is None else end)):
         if type(time) not in {int, float} or abs(time) == math.inf:
-            raise Strange(f"{time!r:.60} is not a time in seconds or nanoseconds", number, name)
+            raise MalformedRecord(
+                f"{time!r:.60} is not a time in seconds or nanoseconds", number, name
+            )
     if end is not None and end < start:
-        raise Strange(f"{end} is before the start, {start}", number, "end")
-    invocation = {name: value for name, value in fields.items() if name not in _OF_THE_OPERATION}
+        raise MalformedRecord(f"{end} is before the start, {start}", number, "end")
+    invocation = {name: value for name, value in fields.items() if name not in _OPERATION_FIELDS}
     invocation |= {"type": "invoke", "time": start}
     if "call" in fields:
         invocation["f"] = function_of(fields["call"])
     if not invocation.get("f"):
-        raise Strange("is missing: it names the call, such as read", number, "f")
+        raise MalformedRecord("is missing: it names the call, such as read", number, "f")
     if fields.get("process", fields.get("client")) is None:
         invocation["process"] = f"\0{number}"
-    asked = next(jepsen.entries([(number, invocation)]), None)
-    if asked is None:
-        raise Strange("the nemesis makes no operations; leave it out", number, "process")
-    kind = _type_of(fields, number)
+    invoke_entry = next(jepsen.entries([(number, invocation)]), None)
+    if invoke_entry is None:
+        raise MalformedRecord("the nemesis makes no operations; leave it out", number, "process")
+    kind = _completion_type(fields, number)
     # A client that gave up may call again at any time; its operation stays open anyway.
     ended = start if kind == "info" or end is None else end
     error = str(fields.get("error") or "")
-    answered = replace(asked, type=kind, time=ended, error=error, unused=(), record=None)
-    if (said := next((name for name in _RESULT if name in fields), None)) is None:
-        return replace(asked, value=None) if asked.f in READS else asked, answered
-    result = fields[said]
-    return asked, replace(answered, value=result, returned=True, record={"result": result})
+    completion = replace(invoke_entry, type=kind, time=ended, error=error, unused=(), record=None)
+    if (result_field := next((name for name in _RESULT_FIELDS if name in fields), None)) is None:
+        return replace(
+            invoke_entry, value=None
+        ) if invoke_entry.f in READS else invoke_entry, completion
+    result = fields[result_field]
+    return invoke_entry, replace(completion, value=result, returned=True, record={"result": result})
 
 
-def _type_of(fields: Mapping[Any, Any], number: int) -> str:
+def _completion_type(fields: Mapping[Any, Any], number: int) -> str:
     """Return Jepsen's type for the completion of an operation."""
-    name = next((name for name in _OUTCOME if fields.get(name) is not None), None)
+    name = next((name for name in _OUTCOME_FIELDS if fields.get(name) is not None), None)
     has_end = fields.get("end") is not None
     if name is None:
         return "ok" if has_end and not fields.get("error") else "info"
     kind = _TYPES.get(str(fields[name]).lower())
     if kind is None:
-        raise Strange(f"{fields[name]!r:.60} is not one of ok, fail, unknown", number, name)
+        raise MalformedRecord(f"{fields[name]!r:.60} is not one of ok, fail, unknown", number, name)
     if kind == "ok" and not has_end:
-        raise Strange("is missing, although the outcome is ok", number, "end")
+        raise MalformedRecord("is missing, although the outcome is ok", number, "end")
     return kind
 
 
 @dataclass(frozen=True, slots=True)
-class _GivenCalls:
+class _CallObjectCodec:
     """The codec for dicts that hold their ``call`` as an object."""
 
     operations: Sequence[Mapping[Any, Any]]
     vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent
         return self
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Exchange]:
-        fields = self.operations[asked.number]
+    def read(
+        self, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Iterable[DecodedOp]:
+        fields = self.operations[invocation.number]
         call: Call | None = fields.get("call")
         if call is None:
-            raise Unreadable("is missing, although other operations have one", asked, "call")
-        if answered is None or answered.type != "ok":
-            return (Exchange(call, outcome_without_answer(answered)),)
-        answers = (freeze_data(answered.value),) if answered.returned or "value" in fields else ()
+            raise CodecError("is missing, although other operations have one", invocation, "call")
+        if completion is None or completion.type != "ok":
+            return (DecodedOp(call, outcome_without_answer(completion)),)
+        answers = (
+            (freeze_data(completion.value),) if completion.returned or "value" in fields else ()
+        )
         if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
             answers = answers[0]
-        elif answers == (None,) and not answers_with(call, 1):
+        elif answers == (None,) and not is_valid_answer_count(call, 1):
             answers = ()
-        if not answers_with(call, len(answers)):
-            raise Unreadable(f"does not fit {call!r:.60}", asked, "result")
-        return (Exchange(call, Ok(*answers)),)
+        if not is_valid_answer_count(call, len(answers)):
+            raise CodecError(f"does not fit {call!r:.60}", invocation, "result")
+        return (DecodedOp(call, Ok(*answers)),)

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.jepsen import Strange
+from hearsay.histories.formats.jepsen import MalformedRecord
 
 _STEP: Final = re.compile(
     r"\s*([rw])\(\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(-?\d{1,18})\s*\)\s*"
@@ -35,7 +35,7 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
     """Group the lines by transaction, and return one completion entry for each transaction.
 
     Each line must be one read or write, such as ``r(key,value,session,transaction)``. Any other
-    line that is not blank raises ``Strange``.
+    line that is not blank raises ``MalformedRecord``.
     """
     transactions: dict[tuple[str, ...], Transaction] = {}
     for number, line in enumerate(lines):
@@ -43,18 +43,20 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
             continue
         step = _STEP.fullmatch(line)
         if step is None:
-            raise Strange("must have the form r(key,value,session,transaction) or w(...)", number)
+            raise MalformedRecord(
+                "must have the form r(key,value,session,transaction) or w(...)", number
+            )
         f = step[1]
         key = int(step[2])
         value = int(step[3])
         # Nothing tells which aborted steps belong together, so each becomes its own transaction.
         name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
-        begun = Transaction(number, int(step[4]), step[5] != _ABORTED, [])
-        transactions.setdefault(name, begun).steps.append([f, key, value])
-    return completions(list(transactions.values()))
+        new_txn = Transaction(number, int(step[4]), step[5] != _ABORTED, [])
+        transactions.setdefault(name, new_txn).steps.append([f, key, value])
+    return completion_entries(list(transactions.values()))
 
 
-def completions(transactions: Sequence[Transaction]) -> list[HistoryEntry]:
+def completion_entries(transactions: Sequence[Transaction]) -> list[HistoryEntry]:
     """Return one completion entry for each transaction.
 
     A read of 0 becomes a read of nil if nobody wrote that 0: it is the initial value.

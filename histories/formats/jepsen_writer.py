@@ -8,7 +8,7 @@ from typing import Any, Final, assert_never, cast
 
 from hearsay.base.names import Nanos
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Acquire,
     Add,
     Append,
@@ -23,7 +23,7 @@ from hearsay.histories.call import (
     Increment,
     Indeterminate,
     ListCommitted,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -41,11 +41,11 @@ from hearsay.histories.call import (
     function_of,
 )
 from hearsay.histories.ending import final_indices
-from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.entry import Data, Members
+from hearsay.histories.formats.codecs.base import to_edn
+from hearsay.histories.formats.entry import Data, EdnSet
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.histories.values import same
+from hearsay.histories.values import strict_equal
 
 NEMESIS: Final = ":nemesis"
 
@@ -54,7 +54,7 @@ NEMESIS: Final = ":nemesis"
 class Line:
     """One output line.
 
-    ``order`` breaks ties in time.  ``process`` and ``value`` are EDN text, and so is ``more``:
+    ``order`` breaks ties in time.  ``process`` and ``value`` are EDN text, and so is ``extra_fields``:
     further fields, each after a comma.  ``op`` is the operation that the line completes, if any.
     """
 
@@ -65,14 +65,14 @@ class Line:
     f: str
     value: str
     error: str | None = None
-    more: str = ""
+    extra_fields: str = ""
     op: Op | None = None
 
     def edn(self, index: int) -> str:
-        error = "" if self.error is None else f":error {in_edn(self.error)}, "
+        error = "" if self.error is None else f":error {to_edn(self.error)}, "
         return (
             f"{{{error}:f :{self.f}, :index {index}, :process {self.process}, "
-            f":time {self.time}, :type :{self.type}, :value {self.value}{self.more}}}"
+            f":time {self.time}, :type :{self.type}, :value {self.value}{self.extra_fields}}}"
         )
 
 
@@ -94,28 +94,28 @@ def lines_of(history: History) -> list[Line]:
     reads have the mark ``:final?``.  A user's call has a map of its fields as its value, and its
     completion the answer, if there is one.
     """
-    end = _end(history)
+    end = _end_time(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
     is_bank = Transfer in kinds
     in_txns = Txn in kinds and not is_bank
     lines = [
         line
         for op in history.ops
-        for line in _of_op(op, _in_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
+        for line in _op_lines(op, _as_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
     ]
     finals = final_indices(history)
     lines = [
-        replace(line, more=f"{line.more}, :final? true")
+        replace(line, extra_fields=f"{line.extra_fields}, :final? true")
         if line.op is not None and line.op.index in finals
         else line
         for line in lines
     ]
-    lines += _moves(history.ops)
-    lines += [line for fault in history.faults for line in _of_fault(fault)]
+    lines += _assign_lines(history.ops)
+    lines += [line for fault in history.faults for line in _fault_lines(fault)]
     return sorted(lines, key=lambda line: (line.time, line.order))
 
 
-def _end(history: History) -> Nanos:
+def _end_time(history: History) -> Nanos:
     """Return a time after everything in the history."""
     times = [op.invoked for op in history.ops]
     times += [op.completed for op in history.ops if op.completed != FOREVER]
@@ -123,11 +123,11 @@ def _end(history: History) -> Nanos:
     return Nanos(max(times, default=0) + 1)
 
 
-def _in_txn(call: Call) -> Call:
-    return Txn("", (call,)) if isinstance(call, Micro) else call
+def _as_txn(call: Call) -> Call:
+    return Txn("", (call,)) if isinstance(call, MicroOp) else call
 
 
-def _of_op(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
+def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
     """Yield the invocation and the completion of ``op``, written as ``call``."""
     f = "read" if is_bank and isinstance(call, Txn) else function_of(call)
     process = str(op.process)
@@ -136,26 +136,26 @@ def _of_op(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
         op.invoked, (1, op.index, 0), process, "invoke", f, _value(call, None, is_bank=is_bank)
     )
     completed = end if op.completed == FOREVER else op.completed
-    kind, error = _ending(call, op.outcome)
-    answered = op.outcome.values if isinstance(op.outcome, Ok) else None
+    kind, error = _completion_type(call, op.outcome)
+    answers = op.outcome.values if isinstance(op.outcome, Ok) else None
     order = (1, op.index, 1) if completed == op.invoked else (0,)
-    value = _value(call, answered, is_bank=is_bank)
-    node = f", :node {in_edn(op.node)}" if op.node else ""
+    value = _value(call, answers, is_bank=is_bank)
+    node = f", :node {to_edn(op.node)}" if op.node else ""
     yield Line(completed, order, process, kind, f, value, error, node, op)
 
 
-def _moves(ops: Iterable[Op]) -> Iterator[Line]:
+def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:
     """Yield the extra ``:assign`` lines that make polls from an unexpected offset legal.
 
     Jepsen's Kafka test expects a process to poll each log from where it last stopped. Our polls may
     start anywhere. An ``:assign`` of no logs, just before such a poll, resets that expectation.
     """
-    ends: dict[ProcessId, dict[str, int]] = {}
+    next_offsets: dict[ProcessId, dict[str, int]] = {}
     for op in ops:
         if not isinstance(op.call, Txn):
             continue
         polls = [step for step in op.call.micro if isinstance(step, Poll)]
-        known = ends.setdefault(op.process, {}) if polls else {}
+        known = next_offsets.setdefault(op.process, {}) if polls else {}
         if any(known.get(poll.key, poll.start) != poll.start for poll in polls):
             known.clear()
             for kind in ("invoke", "ok"):
@@ -166,18 +166,18 @@ def _moves(ops: Iterable[Op]) -> Iterator[Line]:
                 known[step.key] = answer[-2] + 1
 
 
-def _of_fault(fault: FaultWindow) -> Iterator[Line]:
-    nodes = in_edn(list(fault.nodes))
+def _fault_lines(fault: FaultWindow) -> Iterator[Line]:
+    nodes = to_edn(list(fault.nodes))
     yield Line(fault.began, (2,), NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
     yield Line(fault.ended, (2,), NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
 
 
-def _ending(call: Call, outcome: Outcome) -> tuple[str, str | None]:
+def _completion_type(call: Call, outcome: Outcome) -> tuple[str, str | None]:
     match outcome:
-        case Ok(values=(held,)) if isinstance(call, CompareAndSet) and not same(
+        case Ok(values=(held,)) if isinstance(call, CompareAndSet) and not strict_equal(
             held, call.expected
         ):
-            return "fail", "mismatch" if held == UNTOLD else f"held {held}"
+            return "fail", "mismatch" if held == UNREPORTED else f"held {held}"
         case Ok(values=(False,)) if isinstance(call, Put):
             return "fail", "ErrVersion"
         case Ok(values=()) if isinstance(call, Put):
@@ -192,42 +192,40 @@ def _ending(call: Call, outcome: Outcome) -> tuple[str, str | None]:
             assert_never(outcome)
 
 
-def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> str:
-    """Return the ``:value`` of a completion, or of an invocation if ``answered`` is ``None``."""
-    output = answered[0] if answered else None
+def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> str:
+    """Return the ``:value`` of a completion, or of an invocation if ``answers`` is ``None``."""
+    output = answers[0] if answers else None
     match call:
         case Txn(micro=micro) if is_bank:
-            if answered is None:
+            if answers is None:
                 return "nil"
-            balances = zip(micro, answered, strict=True)
-            return in_edn({step.key: _data(balance) for step, balance in balances})
+            balances = zip(micro, answers, strict=True)
+            return to_edn({step.key: _to_data(balance) for step, balance in balances})
         case Txn(micro=micro):
-            return _steps(micro, answered)
+            return _steps(micro, answers)
         case Transfer(source=source, target=target, amount=amount):
-            return f"{{:amount {amount}, :from {in_edn(source)}, :to {in_edn(target)}}}"
+            return f"{{:amount {amount}, :from {to_edn(source)}, :to {to_edn(target)}}}"
         case Read() | Dequeue() | GenerateId():
-            return _edn(call.key, output)
+            return _edn_vector(call.key, output)
         case Write(value=value):
-            return _edn(call.key, value)
+            return _edn_vector(call.key, value)
         case CompareAndSet(expected=expected, replacement=replacement):
-            return _edn(call.key, (expected, replacement))
+            return _edn_vector(call.key, (expected, replacement))
         case Put(value=value, version=version):
-            return _edn(call.key, (value, version))
+            return _edn_vector(call.key, (value, version))
         case Append() | Add() | Enqueue():
-            return _edn(call.key, call.element)
+            return _edn_vector(call.key, call.element)
         case Remove() | Contains():
-            return _edn(call.key, call.element if output in (None, UNTOLD) else output)
+            return _edn_vector(call.key, call.element if output in (None, UNREPORTED) else output)
         case Increment(by=by):
-            return _edn(call.key, by)
+            return _edn_vector(call.key, by)
         case Acquire() if output is not None:
-            return f"[{in_edn(call.key)} {{:fence {_edn_of(output)}}}]"
+            return f"[{to_edn(call.key)} {{:fence {_edn_of(output)}}}]"
         case Acquire() | Release():
-            return _edn(call.key, call.permits)
+            return _edn_vector(call.key, call.permits)
         case _:
             return (
-                _fields(call)
-                if not answered
-                else _edn_of(output if len(answered) == 1 else answered)
+                _fields(call) if not answers else _edn_of(output if len(answers) == 1 else answers)
             )
 
 
@@ -236,27 +234,27 @@ def _fields(call: Call) -> str:
     return f"{{{', '.join(pairs)}}}" if pairs else "nil"
 
 
-def _steps(micro: Sequence[Micro], answered: tuple[Value, ...] | None) -> str:
-    reads = iter(answered or ())
+def _steps(micro: Sequence[MicroOp], answers: tuple[Value, ...] | None) -> str:
+    reads = iter(answers or ())
     steps: list[str] = []
     for step in micro:
         match step:
             case Read(key=key):
-                steps.append(f"[:r {_edn(key, next(reads, None))[1:]}")
+                steps.append(f"[:r {_edn_vector(key, next(reads, None))[1:]}")
             case Write(key=key, value=value):
-                steps.append(f"[:w {_edn(key, value)[1:]}")
+                steps.append(f"[:w {_edn_vector(key, value)[1:]}")
             case Append(key=key, element=element):
-                steps.append(f"[:append {_edn(key, element)[1:]}")
+                steps.append(f"[:append {_edn_vector(key, element)[1:]}")
             case Send(key=key, element=element):
                 offset = cast("int | None", next(reads, None))
-                sent = element if answered is None else (offset, element)
-                steps.append(f"[:send {_edn(key, sent)[1:]}")
+                sent = element if answers is None else (offset, element)
+                steps.append(f"[:send {_edn_vector(key, sent)[1:]}")
             case Poll(key=key):
                 steps.append(_poll(key, next(reads, None)))
             case Commit(key=key, offset=committed):
-                steps.append(f"[:commit {_edn(key, committed)[1:]}")
+                steps.append(f"[:commit {_edn_vector(key, committed)[1:]}")
             case ListCommitted(key=key):
-                steps.append(f"[:list-committed {_edn(key, next(reads, None))[1:]}")
+                steps.append(f"[:list-committed {_edn_vector(key, next(reads, None))[1:]}")
             case _:
                 assert_never(step)
     return f"[{' '.join(steps)}]"
@@ -267,30 +265,30 @@ def _poll(key: str, polled: Value) -> str:
     if not isinstance(polled, tuple):
         return "[:poll]"
     messages: list[Data] = [list(each) for each in zip(polled[::2], polled[1::2], strict=True)]
-    return f"[:poll {in_edn({key: messages})}]"
+    return f"[:poll {to_edn({key: messages})}]"
 
 
-def _edn(*values: Value) -> str:
+def _edn_vector(*values: Value) -> str:
     """Return the values as an EDN vector."""
-    return in_edn([_data(value) for value in values])
+    return to_edn([_to_data(value) for value in values])
 
 
 def _edn_of(value: object) -> str:
-    return in_edn(_data(value))
+    return to_edn(_to_data(value))
 
 
-def _data(value: Any) -> Any:
+def _to_data(value: Any) -> Any:
     """Return a value as ``entry.Data``; bytes, which EDN lacks, become a vector of numbers."""
     match value:
         case tuple() | bytes():
-            return list(map(_data, value))
+            return list(map(_to_data, value))
         case frozenset():
-            return Members(map(_data, value))
+            return EdnSet(map(_to_data, value))
         case dict():
-            return {_key(key): _data(part) for key, part in value.items()}
+            return {_key(key): _to_data(part) for key, part in value.items()}
         case _:
             return value
 
 
 def _key(key: object) -> object:
-    return _edn_of(key) if isinstance(_data(key), list | dict) else key
+    return _edn_of(key) if isinstance(_to_data(key), list | dict) else key

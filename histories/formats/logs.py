@@ -21,19 +21,19 @@ from typing import Final, cast
 from hearsay.base.names import SECOND
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.jepsen import NEMESIS
-from hearsay.histories.formats.source import Place, Progress, TextFile
-from hearsay.histories.formats.syntax.edn import values
+from hearsay.histories.formats.source import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.formats.timestamps import parse_date
 
-_LOGGED: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
+_LOG_PREFIX: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
 _ENTRY: Final = (
     r"(?P<process>:?[\w.-]+)[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
     r"(?P<f>:\S+|nil)(?:[\t ]+(?P<value>[^\t]*)(?:\t(?P<error>.*))?)?\s*"
 )
-_CLOCK: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
+_TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
 _BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
-_BROKEN_LOGGED: Final = re.compile(_LOGGED + _BROKEN_ENTRY.pattern)
-_BATCH: Final = 4096
+_BROKEN_LOG_ENTRY: Final = re.compile(_LOG_PREFIX + _BROKEN_ENTRY.pattern)
+_BATCH_LINES: Final = 4096
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,17 +41,17 @@ class LogFile:
     """A file with one entry per line.
 
     Attributes:
-        logged: True if each line begins with a logger's prefix, such as level and timestamp.
-        mixed: True if other lines appear between entries.
+        has_prefix: True if each line begins with a logger's prefix, such as level and timestamp.
+        has_other_lines: True if other lines appear between entries.
         left_out: Counts the lines read so far that may matter but are no entries, by reason.
     """
 
     source: TextFile
-    logged: bool = False
-    mixed: bool = False
+    has_prefix: bool = False
+    has_other_lines: bool = False
     left_out: Counter[str] = field(default_factory=Counter)
 
-    def maps(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
+    def records(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
         """Yield each entry as a map, with the index of its line.
 
         Raises:
@@ -59,37 +59,39 @@ class LogFile:
             UnreadableHistory: The file cannot be opened or read.
         """
         lines = self._entries(progress)
-        latest = 0
-        while found := list(islice(lines, _BATCH)):
-            parsed = self._values(found)
-            for (number, parts), said in zip(found, parsed, strict=True):
+        latest_ns = 0
+        while batch := list(islice(lines, _BATCH_LINES)):
+            parsed = self._values(batch)
+            for (number, parts), items in zip(batch, parsed, strict=True):
                 entry: dict[Data, Data] = {
                     "process": parts["process"].removeprefix(":"),
                     "type": parts["type"],
                     "f": parts["f"].removeprefix(":"),
-                    "value": parts["value"] if _is_nemesis(parts) else said[0] if said else None,
-                    "error": _error(parts, said),
+                    "value": parts["value"] if _is_nemesis(parts) else items[0] if items else None,
+                    "error": _error(parts, items),
                 }
-                if said[1:] and entry["error"] != said[1]:
-                    entry["after the value"] = said[1:]
-                clock = self.logged and _CLOCK.search(parts["head"])
-                if clock and (now := parse_date(clock[0])) is not None:
+                if items[1:] and entry["error"] != items[1]:
+                    entry["after the value"] = items[1:]
+                timestamp = self.has_prefix and _TIMESTAMP.search(parts["head"])
+                if timestamp and (now_ns := parse_date(timestamp[0])) is not None:
                     # Threads read the clock before their turn to write, so the order of lines
                     # counts. A step back by a second or more is where another log begins.
-                    latest = entry["time"] = now if now <= latest - SECOND else max(now, latest)
+                    latest_ns = entry["time"] = (
+                        now_ns if now_ns <= latest_ns - SECOND else max(now_ns, latest_ns)
+                    )
                 yield number, entry
 
-    def place_of(self, number: int, name: str) -> Place:
+    def locate(self, number: int, name: str) -> Location:
         """Return where a field starts in entry ``number``; if absent, where the entry starts."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
         assert parts is not None, "the line no longer parses: has the file changed?"
         known = name in parts.groupdict() and parts[name] is not None
-        return Place(number + 1, parts.start(name if known else "process") + 1)
+        return Location(number + 1, parts.start(name if known else "process") + 1)
 
     @property
     def _pattern(self) -> re.Pattern[str]:
-        return re.compile((_LOGGED if self.logged else r"\s*") + _ENTRY)
+        return re.compile((_LOG_PREFIX if self.has_prefix else r"\s*") + _ENTRY)
 
     def _entries(self, progress: Progress) -> Iterator[tuple[int, re.Match[str]]]:
         """Yield the index and the fields of each line that is an entry.
@@ -97,39 +99,39 @@ class LogFile:
         Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
         raises ``MalformedHistory``, unless ``self.mixed``.
         """
-        pattern, may_go_on = self._pattern, False
+        pattern, may_continue = self._pattern, False
         for number, line in enumerate(self.source.lines(progress)):
             if parts := pattern.fullmatch(line):
-                may_go_on = parts["error"] is not None or _is_nemesis(parts)
+                may_continue = parts["error"] is not None or _is_nemesis(parts)
                 yield number, parts
-            elif self.mixed and _BROKEN_LOGGED.match(line):
+            elif self.has_other_lines and _BROKEN_LOG_ENTRY.match(line):
                 self.left_out["lines that only resemble entries"] += 1
-            elif self.mixed or not line.strip():
+            elif self.has_other_lines or not line.strip():
                 continue
-            elif may_go_on and not _BROKEN_ENTRY.match(line):
+            elif may_continue and not _BROKEN_ENTRY.match(line):
                 self.left_out["lines after the first line of an error"] += 1
             else:
                 raise self.source.error_at(
                     "must have the form 'process :type :f value', as in a Jepsen log",
-                    Place(number + 1, 1),
+                    Location(number + 1, 1),
                 )
 
-    def _values(self, found: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
+    def _values(self, batch: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
         """Parse the EDN after the function name in each line: a value, and perhaps an error."""
         # The value of a nemesis entry need not be EDN.
-        texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in found]
+        texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in batch]
         try:
-            parsed = values("\n".join(texts))
+            parsed = parse_values("\n".join(texts))
         except (ValueError, RecursionError):
             parsed = []
-        if len(parsed) == len(found):
+        if len(parsed) == len(batch):
             return cast("list[list[Data]]", parsed)
-        for (number, parts), text in zip(found, texts, strict=True):
+        for (number, parts), text in zip(batch, texts, strict=True):
             try:
-                values(text)
+                parse_values(text)
             except (ValueError, RecursionError) as error:
-                place = Place(number + 1, parts.start("value") + 1)
-                raise self.source.error_at("is not EDN", place, "value") from error
+                location = Location(number + 1, parts.start("value") + 1)
+                raise self.source.error_at("is not EDN", location, "value") from error
         raise AssertionError("these lines' EDN values parse one by one, but not when joined")
 
 
@@ -137,8 +139,8 @@ def _is_nemesis(parts: re.Match[str]) -> bool:
     return parts["process"] == f":{NEMESIS}"
 
 
-def _error(parts: re.Match[str], said: list[Data]) -> Data:
+def _error(parts: re.Match[str], items: list[Data]) -> Data:
     """Return the error of a log line, if any.  Some logs have it as the last of the values."""
     if parts["error"]:
         return parts["error"]
-    return said[-1] if said and parts["type"] in {"fail", "info"} else None
+    return items[-1] if items and parts["type"] in {"fail", "info"} else None

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.histories.formats.codecs.base import in_words
+from hearsay.histories.formats.codecs.base import to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.times import Times
 from hearsay.histories.history import FaultWindow
@@ -30,34 +30,38 @@ _ENDED_BY: Final = {
     "partition": ("heal",),
 }
 """Maps each ``:f`` that starts a fault to those that stop it, apart from "start-X"/"stop-X"."""
-_OUR_NAMES: Final = {"start": "nemesis", "bump-clock": "clock:bump", "strobe-clock": "clock:strobe"}
+_FAULT_KINDS: Final = {
+    "start": "nemesis",
+    "bump-clock": "clock:bump",
+    "strobe-clock": "clock:strobe",
+}
 
 
 @dataclass(slots=True)
-class _Fault:
+class _OpenFault:
     """A fault whose entries are still being read.
 
     Jepsen logs a nemesis action twice: when it is invoked, and when it completes.
 
     Attributes:
-        begun: The first entry of the nemesis action that starts the fault.
+        start_entry: The first entry of the nemesis action that starts the fault.
         last_entry: The latest entry of that same action; it usually says which nodes were hit.
-        undone: The latest entry of the action that stops the fault.
+        stop_entry: The latest entry of the action that stops the fault.
     """
 
-    begun: HistoryEntry
+    start_entry: HistoryEntry
     began: Nanos
     last_entry: HistoryEntry
-    undone: HistoryEntry | None = None
+    stop_entry: HistoryEntry | None = None
     ended: Nanos | None = None
 
     @property
-    def lasts(self) -> bool:
+    def needs_stop(self) -> bool:
         """Return whether the fault lasts until another action ends it."""
-        return self.begun.f in _ENDED_BY or self.begun.f.startswith("start-")
+        return self.start_entry.f in _ENDED_BY or self.start_entry.f.startswith("start-")
 
     def is_ended_by(self, f: str) -> bool:
-        name = self.begun.f
+        name = self.start_entry.f
         return f in _ENDED_BY.get(name, ()) or f == name.replace("start-", "stop-", 1) != name
 
 
@@ -74,49 +78,51 @@ def faults_of(
     """
     if not clients:
         return ()
-    faults: list[_Fault] = []
-    latest = Nanos(max(times.of))
+    faults: list[_OpenFault] = []
+    latest = Nanos(max(times.nanos))
     before: HistoryEntry | None = None
-    for entry, now in zip(nemesis, _moments(nemesis, clients, times), strict=True):
+    for entry, now in zip(nemesis, _nemesis_times(nemesis, clients, times), strict=True):
         latest = max(latest, now)
         ended = [
             fault
             for fault in faults
-            if fault.is_ended_by(entry.f) and (fault.ended is None or fault.undone is before)
+            if fault.is_ended_by(entry.f) and (fault.ended is None or fault.stop_entry is before)
         ]
         before = entry
         for fault in ended:
-            fault.undone, fault.ended = entry, now
+            fault.stop_entry, fault.ended = entry, now
         if ended:
             continue
-        same = next((one for one in faults if one.ended is None and one.begun.f == entry.f), None)
+        same = next(
+            (one for one in faults if one.ended is None and one.start_entry.f == entry.f), None
+        )
         if same is None:
-            faults.append(_Fault(entry, now, entry))
+            faults.append(_OpenFault(entry, now, entry))
         else:
             same.last_entry = entry
-            if not same.lasts:
+            if not same.needs_stop:
                 same.ended = now
     return tuple(_window(fault, latest) for fault in faults)
 
 
-def _moments(
+def _nemesis_times(
     nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
 ) -> Iterator[Nanos]:
     """Yield when each entry of the nemesis happened, on the same time scale as the clients'."""
     numbers = [entry.number for entry in clients]
     for entry in nemesis:
-        place = min(bisect_left(numbers, entry.number), len(clients) - 1)
-        yield Nanos(max(times.of[place] + times.elapsed(clients[place], entry), 0))
+        index = min(bisect_left(numbers, entry.number), len(clients) - 1)
+        yield Nanos(max(times.nanos[index] + times.elapsed_ns(clients[index], entry), 0))
 
 
-def _window(fault: _Fault, latest: Nanos) -> FaultWindow:
-    value, undone = fault.last_entry.value, fault.undone
+def _window(fault: _OpenFault, latest: Nanos) -> FaultWindow:
+    value, stop_entry = fault.last_entry.value, fault.stop_entry
     names = list(value) if isinstance(value, list | dict) else []
     return FaultWindow(
-        kind=_OUR_NAMES.get(fault.begun.f, fault.begun.f.removeprefix("start-")),
+        kind=_FAULT_KINDS.get(fault.start_entry.f, fault.start_entry.f.removeprefix("start-")),
         nodes=tuple(map(str, names)) if all(isinstance(name, str) for name in names) else (),
-        detail=fault.last_entry.error or in_words(value),
+        detail=fault.last_entry.error or to_text(value),
         began=fault.began,
         ended=latest if fault.ended is None else fault.ended,
-        evidence="" if undone is None else undone.error or in_words(undone.value),
+        evidence="" if stop_entry is None else stop_entry.error or to_text(stop_entry.value),
     )

@@ -8,15 +8,21 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Indeterminate
-from hearsay.histories.formats.codec import Ambiguous, Codec, LeftOut, Unreadable, unknown_field
+from hearsay.histories.formats.codec import (
+    AmbiguousCodec,
+    Codec,
+    CodecError,
+    LeftOut,
+    unknown_field,
+)
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.times import Times, times_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 
-NO_CALL: Final = "completions without an invocation"
-NO_ORDER: Final = (
+ORPHAN_COMPLETIONS: Final = "completions without an invocation"
+NO_ORDER_NOTE: Final = (
     "The file does not say when calls began and ended, so all of them count as concurrent."
 )
 
@@ -60,37 +66,39 @@ def assemble(
         codec: Says what the entries mean.
         nemesis: The entries of the nemesis, which become faults.
         unparsed: Counts what the file's parser has left out, by reason.
-        nil_is_absent: See ``Codec.suited_to``.
+        nil_is_absent: See ``Codec.adapt_to``.
         in_order: True if the entries are roughly in the order in which they happened.
         time_unit: The unit of the entries' times; see ``times_of``.
 
     Raises:
-        Unreadable: The entries of a process are out of order, or an entry does not fit the codec.
+        CodecError: The entries of a process are out of order, or an entry does not fit the codec.
     """
-    are_invoked = not entries or any(entry.type == "invoke" for entry in entries)
-    times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
-    suited = codec.suited_to(entries, nil_is_absent=nil_is_absent)
-    read = suited.vocabulary.fields
+    has_invocations = not entries or any(entry.type == "invoke" for entry in entries)
+    times = times_of(entries, in_order=in_order and has_invocations, unit=time_unit)
+    adapted = codec.adapt_to(entries, nil_is_absent=nil_is_absent)
+    known_fields = adapted.vocabulary.fields
     left_out = Counter(unparsed)
-    left_out += unknown_fields(n for entry in entries for n in entry.unused if n not in read)
+    left_out += count_unknown_fields(
+        n for entry in entries for n in entry.unused if n not in known_fields
+    )
     notes = times.notes
-    if are_invoked:
-        spans = _calls(entries, times.of, left_out)
+    if has_invocations:
+        spans = _pair_entries(entries, times.nanos, left_out)
     else:
         spans = _lone_completions(entries, times)
-        notes = notes if times.measured else (NO_ORDER,)
+        notes = notes if times.measured else (NO_ORDER_NOTE,)
     spans.sort()
-    free = max((entry.process for entry in entries), default=0) + 1
+    next_process = max((entry.process for entry in entries), default=0) + 1
     faults = faults_of(nemesis, entries, times)
-    made: list[Alternative] = []
-    for each in (suited, *(suited.alternatives() if isinstance(suited, Ambiguous) else ())):
+    variants: list[Alternative] = []
+    for each in (adapted, *(adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ())):
         unused = left_out.copy()
-        ops = tuple(_operations(spans, each, free, unused))
-        made.append(Alternative(History(ops, faults), tuple(unused.items())))
-    return Assembled(*made[0], notes, times.measured, times.unit, tuple(made[1:]))
+        ops = tuple(_operations(spans, each, next_process, unused))
+        variants.append(Alternative(History(ops, faults), tuple(unused.items())))
+    return Assembled(*variants[0], notes, times.measured, times.unit, tuple(variants[1:]))
 
 
-def unknown_fields(unused: Iterable[str]) -> Counter[str]:
+def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
     """Count the fields that no reader understood, by name; the rarest are counted together."""
     names = Counter(unused)
     counts = Counter({unknown_field(name).reason: n for name, n in names.most_common(_NAMED_MAX)})
@@ -103,33 +111,38 @@ _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
 """A call: (start time, position in the file, end time, invocation, completion or ``None``)."""
 
 
-def _calls(
+def _pair_entries(
     entries: Sequence[HistoryEntry], times: Sequence[int], left_out: Counter[str]
 ) -> list[_Span]:
     """Pair completions with invocations."""
-    calling: dict[int, int] = {}
+    pending: dict[int, int] = {}
     spans: list[_Span] = []
-    for at, entry in enumerate(entries):
+    for position, entry in enumerate(entries):
         process = entry.process
         if entry.type == "invoke":
-            if process in calling:
-                raise Unreadable(
+            if process in pending:
+                raise CodecError(
                     f"process {process} calls again before its last call has ended",
                     entry,
                     "process",
                 )
-            calling[process] = at
-        elif process not in calling:
-            left_out[NO_CALL] += 1
+            pending[process] = position
+        elif process not in pending:
+            left_out[ORPHAN_COMPLETIONS] += 1
         else:
-            begun = calling.pop(process)
-            asked = entries[begun]
-            if asked.f != entry.f and entry.f:
-                raise Unreadable(
-                    f"is {entry.f!r}, but the call that it completes is {asked.f!r}", entry, "f"
+            start = pending.pop(process)
+            invocation = entries[start]
+            if invocation.f != entry.f and entry.f:
+                raise CodecError(
+                    f"is {entry.f!r}, but the call that it completes is {invocation.f!r}",
+                    entry,
+                    "f",
                 )
-            spans.append((times[begun], begun, times[at], asked, entry))
-    spans += [(times[at], at, FOREVER, entries[at], None) for at in calling.values()]
+            spans.append((times[start], start, times[position], invocation, entry))
+    spans += [
+        (times[position], position, FOREVER, entries[position], None)
+        for position in pending.values()
+    ]
     return spans
 
 
@@ -140,31 +153,35 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
     times, all calls happen at the same instant, so that only the order within each process is
     known.
     """
-    free_from: dict[int, int] = {}
+    last_completed: dict[int, int] = {}
     spans: list[_Span] = []
-    for at, entry in enumerate(entries):
-        ended = times.of[at] if times.measured else 0
-        spans.append((free_from.get(entry.process, 0), at, ended, entry, entry))
-        free_from[entry.process] = ended
+    for position, entry in enumerate(entries):
+        ended = times.nanos[position] if times.measured else 0
+        spans.append((last_completed.get(entry.process, 0), position, ended, entry, entry))
+        last_completed[entry.process] = ended
     return spans
 
 
 def _operations(
-    spans: Sequence[_Span], codec: Codec, free: int, left_out: Counter[str]
+    spans: Sequence[_Span], codec: Codec, next_process: int, left_out: Counter[str]
 ) -> Iterator[Op]:
-    """Yield the operations for the calls in ``spans``.  ``free`` is the first unused process."""
-    last_calls = {asked.process: at for _, at, _, asked, _ in spans}
+    """Yield the operations for the calls in ``spans``.  ``next_process`` is the first unused process."""
+    last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
     index = 0
-    for began, at, ended, asked, answered in spans:
-        for part, reading in enumerate(codec.read(asked, answered)):
-            if isinstance(reading, LeftOut):
-                left_out[reading.reason] += 1
+    for began, position, ended, invocation, completion in spans:
+        for part, decoded in enumerate(codec.read(invocation, completion)):
+            if isinstance(decoded, LeftOut):
+                left_out[decoded.reason] += 1
                 continue
-            call, outcome = reading
-            process, left_by = asked.process, None
+            call, outcome = decoded
+            process, left_by = invocation.process, None
             is_open = isinstance(outcome, Indeterminate)
-            if part or (is_open and at != last_calls[process]):
-                process, left_by, free = free, ProcessId(process) if is_open else None, free + 1
+            if part or (is_open and position != last_calls[process]):
+                process, left_by, next_process = (
+                    next_process,
+                    ProcessId(process) if is_open else None,
+                    next_process + 1,
+                )
             yield Op(
                 index=index,
                 process=ProcessId(process),
@@ -172,8 +189,8 @@ def _operations(
                 outcome=outcome,
                 invoked=Nanos(began),
                 completed=FOREVER if is_open else Nanos(ended),
-                node=(answered is not None and answered.node) or asked.node,
-                final=asked.final or (answered is not None and answered.final),
+                node=(completion is not None and completion.node) or invocation.node,
+                final=invocation.final or (completion is not None and completion.final),
                 left_by=left_by,
             )
             index += 1

@@ -22,10 +22,10 @@ from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from hearsay.histories.formats.codecs.base import DELETES, READS, in_words, is_integer, is_same
+from hearsay.histories.formats.codecs.base import DELETES, READS, is_integer, is_same, to_text
 from hearsay.histories.formats.codecs.registers import PREVIOUS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.jepsen import Strange, number_clients
+from hearsay.histories.formats.jepsen import MalformedRecord, assign_process_ids
 from hearsay.histories.formats.timestamps import parse_time
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
@@ -33,7 +33,7 @@ PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?
 
 NEVER_RETURNED: Final = "never returned"
 
-_DESCRIBED: Final = re.compile(
+_DESCRIPTION: Final = re.compile(
     r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<given>.*?)\)(?:\s*->\s*(?P<told>.*))?", re.DOTALL
 )
 _ITEM: Final = re.compile(
@@ -41,26 +41,28 @@ _ITEM: Final = re.compile(
 )
 _NEVER: Final = 2**62 - 1
 """Half of MaxInt64; as nanoseconds since 1970, it lies in the next century."""
-_LARGEST: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
+_MAX_SENTINELS: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
 """MaxInt32, MaxUint32, and the largest safe integer of JavaScript."""
-_WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
-_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
+_INTEGER: Final = re.compile(r"-?[0-9]{1,18}")
+_OP_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
 """The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
 _KINDS: Final = {
     **dict.fromkeys(("false", "0", "call"), "call"),
     **dict.fromkeys(("true", "1", "return"), "return"),
 }
 
-_UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
-_REFUSAL: Final = re.compile(r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject")
+_INDETERMINATE_ERRORS: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
+_DEFINITE_ERROR: Final = re.compile(
+    r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject"
+)
 """Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
-_NEGATIVE: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")
+_NOT_FOUND_ERROR: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")
 """Matches errors that are answers: the key or the element was not there."""
-_DIFFERENT: Final = re.compile(r"mismatch|(compare|cas|precondition).?fail")
+_MISMATCH_ERROR: Final = re.compile(r"mismatch|(compare|cas|precondition).?fail")
 """Matches errors that say that a compare-and-set found another value."""
 _WRITES: Final = frozenset({"put", "write", "set", "append"})
 _LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
-_TAKES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
+_DEQUEUES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
 
 _OPS: Final = ("op", "f", "kind", "type", "method")
 _VALUES: Final = ("value", "v", "val", "arg", "arg1", "values", "element", "result")
@@ -78,8 +80,8 @@ _SUCCESS: Final = (
     "success",
     "ok",
 )
-_USUAL: Final = frozenset({"clientid", "input", "output", "call", "return", "metadata"})
-_ON_A_PAGE: Final = frozenset(
+_OPERATION_FIELDS: Final = frozenset({"clientid", "input", "output", "call", "return", "metadata"})
+_PAGE_FIELDS: Final = frozenset(
     {"partitions", "annotations", "history", "partiallinearizations", "largest"}
     | {"clientid", "start", "end", "originalstart", "originalend", "description", "metadata"}
 )
@@ -98,42 +100,53 @@ class Operation(NamedTuple):
     returned: float | None
     f: str
     key: Data
-    asked: Data
-    answered: Data
+    input: Data
+    output: Data
     error: str
     unused: tuple[str, ...] = ()
 
 
 def operations_of(
-    maps: Iterable[tuple[int, Data]], renamed: Mapping[str, str]
+    maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
 ) -> Iterator[Operation]:
-    """Convert (index, JSON record) pairs to operations.  A malformed record raises ``Strange``."""
+    """Convert (index, JSON record) pairs to operations.  A malformed record raises ``MalformedRecord``."""
     for number, value in maps:
         fields = _fields(value)
-        called, returned = _moment(fields.get("call")), _moment(fields.get("return"))
+        called, returned = (
+            _parse_timestamp(fields.get("call")),
+            _parse_timestamp(fields.get("return")),
+        )
         if called is None or (returned is None and fields.get("return") is not None):
-            raise Strange("an operation needs the fields Call and Return, with times", number)
-        is_open = returned is None or _is_open_end(called, returned)
-        asked, output = _Struct(fields.get("input")), _Struct(fields.get("output"))
-        op = asked.take(*_OPS)
+            raise MalformedRecord(
+                "an operation needs the fields Call and Return, with times", number
+            )
+        is_open = returned is None or _never_returned(called, returned)
+        request, output = _GoStruct(fields.get("input")), _GoStruct(fields.get("output"))
+        op = request.take(*_OPS)
         if not isinstance(op, str | int):
-            raise Strange(
+            raise MalformedRecord(
                 "needs a field Op that names the call, such as get, put or cas", number, "Input"
             )
-        f = _function(op, renamed)
-        key = asked.take("key", "k")
-        given = _argument(f, asked)
+        f = _function(op, renames)
+        key = request.take("key", "k")
+        argument = _argument(f, request)
         error = _error_in(output)
-        says_nothing = not error and not output.has(*_VALUES, *_PRESENCE)
+        is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
         answer = _answer(f, output)
-        if says_nothing and (f in READS or f in _TAKES) and any(output.rest("Output")):
+        if is_empty and (f in READS or f in _DEQUEUES) and any(output.unused_fields("Output")):
             # To go on would take the answer as "nothing was there".
-            raise Strange("has no field Value with the answer of this call", number, "Output")
-        if given is None and f in _WRITES and any(asked.rest("Input")):
-            raise Strange("has no field Value with the value to write", number, "Input")
+            raise MalformedRecord(
+                "has no field Value with the answer of this call", number, "Output"
+            )
+        if argument is None and f in _WRITES and any(request.unused_fields("Input")):
+            raise MalformedRecord("has no field Value with the value to write", number, "Input")
         if op == 3 and f == "append" and isinstance(answer, str):
             answer = {PREVIOUS: answer}
-        others = (name for name, item in fields.items() if name not in _USUAL and item is not None)
+        others = (
+            name
+            for name, item in fields.items()
+            if name not in _OPERATION_FIELDS and item is not None
+        )
         client = fields.get("clientid")
         yield Operation(
             number=number,
@@ -142,15 +155,15 @@ def operations_of(
             returned=None if is_open else returned,
             f=f,
             key=key,
-            asked=given,
-            answered=answer,
+            input=argument,
+            output=answer,
             error=error,
-            unused=(*others, *asked.rest("Input"), *output.rest("Output")),
+            unused=(*others, *request.unused_fields("Input"), *output.unused_fields("Output")),
         )
 
 
 def entries_of_events(
-    maps: Iterable[tuple[int, Data]], renamed: Mapping[str, str]
+    maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
 ) -> list[HistoryEntry]:
     """Convert (index, JSON record) pairs of Porcupine's events, which have no times, to entries.
 
@@ -158,59 +171,70 @@ def entries_of_events(
     call and true for its return, which has the same ``Id``. ``Value`` is the Input or the Output.
 
     Raises:
-        Strange: An event is malformed, or its ``Id`` does not fit.
+        MalformedRecord: An event is malformed, or its ``Id`` does not fit.
     """
     records: dict[int, dict[Data, Data]] = {}
-    calling: dict[str, int] = {}
+    pending: dict[str, int] = {}
     for number, value in maps:
         fields = _fields(value)
-        kind = _KINDS.get(in_words(fields.pop("kind", None)).lower())
+        kind = _KINDS.get(to_text(fields.pop("kind", None)).lower())
         name = fields.pop("id", None)
         if kind is None or name is None:
-            raise Strange("an event needs an Id, and a Kind that is false or true", number)
-        if (str(name) in calling) != (kind == "return"):
-            raise Strange("must be that of one call, and then of its return", number, "Id")
+            raise MalformedRecord("an event needs an Id, and a Kind that is false or true", number)
+        if (str(name) in pending) != (kind == "return"):
+            raise MalformedRecord("must be that of one call, and then of its return", number, "Id")
         if kind == "call":
-            calling[str(name)] = number
-        record = records.setdefault(number if kind == "call" else calling.pop(str(name)), {})
+            pending[str(name)] = number
+        record = records.setdefault(number if kind == "call" else pending.pop(str(name)), {})
         record |= {kind: number, "input" if kind == "call" else "output": fields.pop("value", None)}
         record |= {field: item for field, item in fields.items() if field not in record}
     try:
-        entries = entries_of(operations_of(records.items(), renamed))
-    except Strange as error:
+        entries = entries_of(operations_of(records.items(), renames))
+    except MalformedRecord as error:
         at = records[error.number]["return" if error.field == "Output" else "call"]
-        raise Strange(error.problem, cast("int", at), "Value") from error
+        raise MalformedRecord(error.problem, cast("int", at), "Value") from error
     entries.sort(key=lambda entry: cast("int", entry.time))
     return [replace(entry, time=None) for entry in entries]
 
 
-def operations_on(page: Data, line: int, renamed: Mapping[str, str]) -> Iterator[Operation]:
+def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> Iterator[Operation]:
     """Yield the operations in an HTML visualization written by Porcupine.
 
     ``page`` is the JSON data embedded in the HTML, and ``line`` the index of the line that has it.
 
     Raises:
-        Strange: The data has no history, or describes its operations in an unknown way.
+        MalformedRecord: The data has no history, or describes its operations in an unknown way.
     """
     partitions = page.get("Partitions") if isinstance(page, dict) else page
     if not isinstance(partitions, list):
-        raise Strange("Porcupine's HTML page contains no history", line)
-    around = _new(page)  # Fields outside the operations are named with the next operation.
+        raise MalformedRecord("Porcupine's HTML page contains no history", line)
+    outer_unknown = _unknown_page_fields(
+        page
+    )  # Fields outside the operations are named with the next operation.
     for at, partition in enumerate(partitions):
-        shown = partition.get("History") if isinstance(partition, dict) else None
-        if not isinstance(partition, dict) or not isinstance(shown, list | None):
-            raise Strange("a partition must have a list of operations, its History", line)
-        around += _new(partition)
+        records = partition.get("History") if isinstance(partition, dict) else None
+        if not isinstance(partition, dict) or not isinstance(records, list | None):
+            raise MalformedRecord("a partition must have a list of operations, its History", line)
+        outer_unknown += _unknown_page_fields(partition)
         found: list[Operation] = []
-        for value in shown or ():
+        for value in records or ():
             fields = _fields(value)
             begin, end, client = map(fields.get, ("start", "end", "clientid"))
             if not (is_integer(begin) and is_integer(end) and is_integer(client)):
-                raise Strange("an operation lacks its client, start or end", line)
-            described = _described(in_words(fields.get("description")), line, renamed)
-            returned = None if _is_open_end(begin, end) else end
-            found.append(Operation(line, client, begin, returned, *described, around + _new(value)))
-            around = ()
+                raise MalformedRecord("an operation lacks its client, start or end", line)
+            described = _parse_description(to_text(fields.get("description")), line, renames)
+            returned = None if _never_returned(begin, end) else end
+            found.append(
+                Operation(
+                    line,
+                    client,
+                    begin,
+                    returned,
+                    *described,
+                    outer_unknown + _unknown_page_fields(value),
+                )
+            )
+            outer_unknown = ()
         if any(each.key is not None for each in found):
             found = [_with_key(each) for each in found]
         elif len(partitions) > 1:
@@ -224,120 +248,126 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
     Some test programs record client 0 for every call, but a process can make only one call at a
     time. So if any calls of a client overlap, each call of that client gets its own process.
     """
-    listed = sorted(operations, key=lambda operation: operation.called)
-    overlapping = _overlapping(listed)
-    telling_old = _telling_old(listed)
+    ordered = sorted(operations, key=lambda operation: operation.called)
+    overlapping = _overlapping_clients(ordered)
+    returning_old = _writes_returning_old(ordered)
     entries: list[HistoryEntry] = []
-    for at, each in enumerate(listed):
+    for at, each in enumerate(ordered):
         process = -1 - at if each.client in overlapping or each.client < 0 else each.client
-        kind, answered, error = _ending(each)
-        if each.f in telling_old and type(answered) is type(each.asked):
-            answered = {PREVIOUS: None if answered == "" else answered}
-        asked = HistoryEntry(
+        kind, output, error = _completion(each)
+        if each.f in returning_old and type(output) is type(each.input):
+            output = {PREVIOUS: None if output == "" else output}
+        invocation = HistoryEntry(
             number=each.number,
             process=process,
             type="invoke",
             f=each.f,
             key=each.key,
-            value=each.asked,
+            value=each.input,
             time=each.called,
             returned=True,
         )
-        ended = replace(asked, type=kind, value=answered, time=_ended(each), error=error)
-        entries += (replace(asked, unused=each.unused), ended)
-    return number_clients(entries)
+        completion = replace(invocation, type=kind, value=output, time=_end_time(each), error=error)
+        entries += (replace(invocation, unused=each.unused), completion)
+    return assign_process_ids(entries)
 
 
-def _new(part: Data) -> tuple[str, ...]:
+def _unknown_page_fields(part: Data) -> tuple[str, ...]:
     """Return the names of the unknown fields in one part of a page's data."""
-    return tuple(name for name, item in _fields(part).items() if item and name not in _ON_A_PAGE)
+    return tuple(name for name, item in _fields(part).items() if item and name not in _PAGE_FIELDS)
 
 
-def _moment(time: Data) -> float | None:
+def _parse_timestamp(time: Data) -> float | None:
     """Return a time as a number; a date becomes nanoseconds.  Return ``None`` for anything else."""
     if isinstance(time, str):
         return parse_time(time)
     return time if isinstance(time, int | float) and not isinstance(time, bool) else None
 
 
-def _is_open_end(called: float, returned: float) -> bool:
+def _never_returned(called: float, returned: float) -> bool:
     """Return whether the time ``returned`` stands for "never".
 
     Porcupine knows no unknown outcomes, so its users write the largest number that they have, or
     leave the field at 0 or -1.
     """
-    return returned >= _NEVER or returned in _LARGEST or (returned in {0, -1} and returned < called)
+    return (
+        returned >= _NEVER
+        or returned in _MAX_SENTINELS
+        or (returned in {0, -1} and returned < called)
+    )
 
 
 def _with_key(operation: Operation) -> Operation:
     """Take the only argument of a delete as its key; for a set it would be an element."""
     if operation.f in DELETES and operation.key is None:
-        return operation._replace(key=operation.asked, asked=None)
+        return operation._replace(key=operation.input, input=None)
     return operation
 
 
-def _ending(operation: Operation) -> tuple[str, Data, str]:
+def _completion(operation: Operation) -> tuple[str, Data, str]:
     """Return the type of an operation's completion, its value and its error."""
     f = operation.f
     error = operation.error.lower()
     if operation.returned is None:
         return "info", None, operation.error or NEVER_RETURNED
     if not error:
-        return "ok", operation.answered, ""
-    if any(word in error for word in _UNKNOWN):
-        return "info", operation.answered, operation.error
-    if _NEGATIVE.search(error) and (f in READS or f in _TAKES):
+        return "ok", operation.output, ""
+    if any(word in error for word in _INDETERMINATE_ERRORS):
+        return "info", operation.output, operation.error
+    if _NOT_FOUND_ERROR.search(error) and (f in READS or f in _DEQUEUES):
         return "ok", None, ""
-    if _NEGATIVE.search(error) and (f in _LOOKUPS or f == "cas"):
+    if _NOT_FOUND_ERROR.search(error) and (f in _LOOKUPS or f == "cas"):
         return "ok", False, ""
-    if _DIFFERENT.search(error) and f == "cas":
+    if _MISMATCH_ERROR.search(error) and f == "cas":
         return "ok", False, ""
-    return "fail" if _REFUSAL.search(error) else "info", operation.answered, operation.error
+    return "fail" if _DEFINITE_ERROR.search(error) else "info", operation.output, operation.error
 
 
-def _telling_old(operations: Sequence[Operation]) -> set[str]:
+def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
     """Return the kinds of writes that answer with the old value.
 
     These answer with a value of the type that they write, and not always with the new value. Unless
     they append, most of their answers have been written before; else they are receipts.
     """
-    first_sent = {(str(each.key), str(each.asked)): each.called for each in reversed(operations)}
-    lead_of_old = Counter[str]()
+    first_sent = {(str(each.key), str(each.input)): each.called for each in reversed(operations)}
+    old_value_votes = Counter[str]()
     differing: set[str] = set()
     for each in operations:
-        given, output = each.asked, each.answered
+        argument, output = each.input, each.output
         if (
             each.f in _WRITES
-            and _ending(each)[0] == "ok"
-            and type(output) is type(given) is not bool
+            and _completion(each)[0] == "ok"
+            and type(output) is type(argument) is not bool
         ):
             is_new = (
-                str(output).endswith(str(given)) if each.f == "append" else is_same(output, given)
+                str(output).endswith(str(argument))
+                if each.f == "append"
+                else is_same(output, argument)
             )
             if output and (each.f == "append" or not is_new):
-                is_old = first_sent.get((str(each.key), str(output)), inf) <= _ended(each)
-                lead_of_old[each.f] += 1 if each.f == "append" or is_old else -1
+                is_old = first_sent.get((str(each.key), str(output)), inf) <= _end_time(each)
+                old_value_votes[each.f] += 1 if each.f == "append" or is_old else -1
             differing.update(() if is_new else [each.f])
-    return {f for f, lead in lead_of_old.items() if lead >= 0} & differing
+    return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
 
 
-def _ended(operation: Operation) -> float:
+def _end_time(operation: Operation) -> float:
     """Return when the client was free again: at once, if it gave up at some unknown time.
 
     Some users end such a call with the history, so its time of return says nothing either.
     """
-    is_known = operation.returned is not None and _ending(operation)[0] != "info"
+    is_known = operation.returned is not None and _completion(operation)[0] != "info"
     return cast("float", operation.returned) if is_known else operation.called
 
 
-def _overlapping(operations: Sequence[Operation]) -> set[int]:
-    free_from: dict[int, float] = {}
+def _overlapping_clients(operations: Sequence[Operation]) -> set[int]:
+    last_completed: dict[int, float] = {}
     found: set[int] = set()
     for each in operations:
-        if each.called < free_from.get(each.client, each.called):
+        if each.called < last_completed.get(each.client, each.called):
             found.add(each.client)
-        ended = _ended(each)
-        free_from[each.client] = max(ended, free_from.get(each.client, ended))
+        ended = _end_time(each)
+        last_completed[each.client] = max(ended, last_completed.get(each.client, ended))
     return found
 
 
@@ -351,117 +381,125 @@ def _fields(value: Data) -> dict[str, Data]:
     return {str(name).replace("_", "").lower(): item for name, item in value.items()}
 
 
-class _Struct:
+class _GoStruct:
     """The Input or Output of an operation.  It keeps track of the fields that nobody has taken."""
 
     def __init__(self, value: Data) -> None:
-        self._left = _fields(value) if isinstance(value, dict) else {"value": value}
+        self._remaining = _fields(value) if isinstance(value, dict) else {"value": value}
         self._names = list(value) if isinstance(value, dict) else []
 
     def has(self, *names: str) -> bool:
-        return any(name in self._left for name in names)
+        return any(name in self._remaining for name in names)
 
     def take(self, *names: str) -> Data:
         """Remove and return the first of these fields that is there; ``None`` if none is."""
-        return next((self._left.pop(name) for name in names if name in self._left), None)
+        return next((self._remaining.pop(name) for name in names if name in self._remaining), None)
 
     def flag(self, *names: str) -> bool | None:
         """Remove and return the first of these fields that is true or false, or 1 or 0."""
-        flags = [name for name in names if self._left.get(name) in (True, False)]
+        flags = [name for name in names if self._remaining.get(name) in (True, False)]
         return bool(self.take(*flags)) if flags else None
 
     def drop_zeros(self, *names: str) -> None:
         """Remove these fields if they hold a zero value: other kinds of calls use them."""
         for name in names:
-            if not self._left.get(name):
-                self._left.pop(name, None)
+            if not self._remaining.get(name):
+                self._remaining.pop(name, None)
 
-    def rest(self, title: str) -> Iterator[str]:
+    def unused_fields(self, title: str) -> Iterator[str]:
         """Yield the names of the fields that are left and say something, such as "Output.Rev"."""
-        spelled = _fields({name: name for name in self._names})
-        for name, item in self._left.items():
+        original_names = _fields({name: name for name in self._names})
+        for name, item in self._remaining.items():
             if item not in (None, ""):
-                yield f"{title}.{spelled[name]}" if name in spelled else title
+                yield f"{title}.{original_names[name]}" if name in original_names else title
 
 
-def _function(op: str | int, renamed: Mapping[str, str]) -> str:
+def _function(op: str | int, renames: Mapping[str, str]) -> str:
     """Return the function for a name or an op code; the user may rename either."""
     written = str(op).lower()
-    usual = _CODES.get(written, written)
-    return renamed.get(str(op), "") or renamed.get(written, "") or renamed.get(usual, usual)
+    canonical = _OP_CODES.get(written, written)
+    return renames.get(str(op), "") or renames.get(written, "") or renames.get(canonical, canonical)
 
 
-def _argument(f: str, given: _Struct) -> Data:
+def _argument(f: str, request: _GoStruct) -> Data:
     """Return the value in an Input: a plain one, [value, version], or [expected, new]."""
-    if f == "cas" and given.has(*_EXPECTED):
-        value: Data = [given.take(*_EXPECTED), given.take(*_NEW)]
-    elif f in READS or f in _TAKES:
+    if f == "cas" and request.has(*_EXPECTED):
+        value: Data = [request.take(*_EXPECTED), request.take(*_NEW)]
+    elif f in READS or f in _DEQUEUES:
         value = None
     else:
-        value, version = given.take(*_VALUES), given.take("version")
+        value, version = request.take(*_VALUES), request.take("version")
         value = value if version is None else [value, version]
-    given.drop_zeros(*_VALUES, *_EXPECTED, *_NEW, "version")
+    request.drop_zeros(*_VALUES, *_EXPECTED, *_NEW, "version")
     return value
 
 
-def _answer(f: str, output: _Struct) -> Data:
+def _answer(f: str, output: _GoStruct) -> Data:
     """Return the answer in an Output; false stands for "not there" and for "not done"."""
-    there, done = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
+    is_present, succeeded = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
     answer: Data
-    if f in READS or f in _TAKES:
+    if f in READS or f in _DEQUEUES:
         value, version = output.take(*_VALUES), output.take("version")
-        is_absent = there is False or (there is None and done is False and not value)
+        is_absent = is_present is False or (is_present is None and succeeded is False and not value)
         answer = None if is_absent else value if version is None else [value, version]
     elif f in _LOOKUPS:
-        answer = there if there is not None else done if done is not None else output.take(*_VALUES)
-    elif done is False and (f == "cas" or there is None):
+        answer = (
+            is_present
+            if is_present is not None
+            else succeeded
+            if succeeded is not None
+            else output.take(*_VALUES)
+        )
+    elif succeeded is False and (f == "cas" or is_present is None):
         # With a field for reads beside it, the flag is one that only a compare-and-set sets.
         answer = False
-    elif output.has(*_PREVIOUS) and (f != "cas" or done is None):
+    elif output.has(*_PREVIOUS) and (f != "cas" or succeeded is None):
         old = output.take(*_PREVIOUS)
-        answer = {PREVIOUS: None if there is False or old == "" else old}
+        answer = {PREVIOUS: None if is_present is False or old == "" else old}
     else:
-        answer = True if f == "cas" and done is True else output.take(*_VALUES)
+        answer = True if f == "cas" and succeeded is True else output.take(*_VALUES)
         if f in _WRITES and not answer and (version := output.take("version")):
             answer = {"version": version}  # Reads may return it with the value.
     output.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
     return answer
 
 
-def _error_in(output: _Struct) -> str:
+def _error_in(output: _GoStruct) -> str:
     is_unknown = output.flag("unknown")
     error = _error(output.take("err", "error"))
     return "unknown" if is_unknown else error
 
 
-def _error(said: Data) -> str:
-    error = in_words(said)
+def _error(value: Data) -> str:
+    error = to_text(value)
     return "" if error.lower() == "ok" else error
 
 
-def _described(
-    text: str, line: int, renamed: Mapping[str, str]
+def _parse_description(
+    text: str, line: int, renames: Mapping[str, str]
 ) -> tuple[str, Data, Data, Data, str]:
     """Parse a text such as ``get('x') -> '2'`` into function, key, argument, answer and error."""
-    parts = _DESCRIBED.fullmatch(text.strip())
+    parts = _DESCRIPTION.fullmatch(text.strip())
     if parts is None:
-        raise Strange(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
-    f = _function(parts["f"], renamed)
-    given = _listed(parts["given"])
+        raise MalformedRecord(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
+    f = _function(parts["f"], renames)
+    args = _parse_list(parts["given"])
     output = parts["told"] or ""
-    answers = _listed(output[1:-1] if output.startswith("(") else output)
+    answers = _parse_list(output[1:-1] if output.startswith("(") else output)
     is_bare = not output.startswith(("'", '"'))
     is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
     if len(answers) > 1 and not is_versioned:
-        raise Strange(f"{text[:60]!r} has more than one answer", line)
+        raise MalformedRecord(f"{text[:60]!r} has more than one answer", line)
     if f in READS:
-        if len(given) > 1:
-            raise Strange(f"{text[:60]!r} reads more than one key", line)
-        key = given[0] if given else None
+        if len(args) > 1:
+            raise MalformedRecord(f"{text[:60]!r} reads more than one key", line)
+        key = args[0] if args else None
         if is_versioned:
             value, version, error = answers
             return f, key, None, [value, _integer(version)], _error(error)
-        is_error = is_bare and (output in _UNKNOWN or _NEGATIVE.search(output.lower()))
+        is_error = is_bare and (
+            output in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(output.lower())
+        )
         return f, key, None, answers[0] if answers else None, output if is_error else ""
     answer = answers[0] if answers else None
     error = ""
@@ -472,14 +510,14 @@ def _described(
     elif f == "append" and isinstance(answer, str):
         answer = {PREVIOUS: answer}  # That is how MIT's course describes its op 3.
     key = None
-    if len(given) > (2 if f == "cas" else 0 if f in _TAKES else 1):
-        key, *given = given
-    if f != "cas" and len(given) == 2:
-        given[1] = _integer(given[1])
-    return f, key, given[0] if len(given) == 1 else given or None, answer, error
+    if len(args) > (2 if f == "cas" else 0 if f in _DEQUEUES else 1):
+        key, *args = args
+    if f != "cas" and len(args) == 2:
+        args[1] = _integer(args[1])
+    return f, key, args[0] if len(args) == 1 else args or None, answer, error
 
 
-def _listed(text: str) -> list[Data]:
+def _parse_list(text: str) -> list[Data]:
     """Split comma-separated text into values; each item may be quoted or bare."""
     found: list[Data] = []
     at = 0
@@ -495,4 +533,4 @@ def _listed(text: str) -> list[Data]:
 
 def _integer(value: Data) -> Data:
     """Convert a string such as "12" to an ``int``; return any other value unchanged."""
-    return int(value) if isinstance(value, str) and _WHOLE.fullmatch(value) else value
+    return int(value) if isinstance(value, str) and _INTEGER.fullmatch(value) else value

@@ -13,15 +13,15 @@ from typing import Final
 
 import msgspec
 
-from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
+from hearsay.histories.formats.exported import EXPORT_PREFIX, parse_header
 from hearsay.histories.formats.foreign import read_export, read_foreign
-from hearsay.histories.formats.jepsen import Strange
-from hearsay.histories.formats.operations import Alternative, unknown_fields
-from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, sources_of
-from hearsay.histories.formats.syntax.edn import Fault, spans
+from hearsay.histories.formats.jepsen import MalformedRecord
+from hearsay.histories.formats.operations import Alternative, count_unknown_fields
+from hearsay.histories.formats.source import FILE_START, Location, Progress, TextFile, sources_of
+from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.notation_parser import parse_history
@@ -43,22 +43,22 @@ FORMATS: Final = (
     "isolation-text",
 )
 
-_WITH_ANY_UNIT: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")
+_UNITLESS_FORMATS: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")
 """The formats whose times are bare numbers, in a unit of the writer's choice."""
 
-_OTHER_FORMATS: Final = (
+_OTHER_FORMATS_HINT: Final = (
     ". To check a format that Hearsay does not read, pass a dict for each call in Python:"
     ' hearsay.check([{"process": 0, "f": "write", "key": "x", "value": 1, "start": 0.1,'
     """ "end": 0.2}, ...], model="register"); see 'hearsay docs histories'"""
 )
 
-_LOOKED_AT: Final = 2**16
-_PLACED_MAX: Final = 2**20
+_SNIFF_BYTES: Final = 2**16
+_LOCATE_CHARS_MAX: Final = 2**20
 """An error in a longer line than this reports no column number, because finding it is slow."""
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ParsedHistory:
     """The history that a file holds, and how it was read.
 
     Attributes:
@@ -92,7 +92,7 @@ def read_history(
     rename: Mapping[str, str] = MappingProxyType({}),
     time_unit: str | None = None,
     progress: Progress = lambda _: None,
-) -> Reading:
+) -> ParsedHistory:
     """Read a history of our own or of another tool.
 
     Args:
@@ -101,7 +101,7 @@ def read_history(
         codec: Says what the entries of other tools mean.  Our own journals do not need it.
         format: One of ``FORMATS``; by default the beginning of the file decides.
         rename: Maps function names in the file to the names to use instead.
-        time_unit: The unit of the file's times, a key of ``UNITS``; by default it is guessed.
+        time_unit: The unit of the file's times, a key of ``TIME_UNITS``; by default it is guessed.
         progress: Called now and then with the number of bytes read since the last call.
 
     Raises:
@@ -111,65 +111,75 @@ def read_history(
     """
     sources = sources_of(path)
     source = sources[0]
-    beginning = source.beginning(_LOOKED_AT)
-    chosen = "etcd-report" if len(sources) > 1 else format or _format_of(source, beginning)
-    if time_unit is not None and chosen not in _WITH_ANY_UNIT:
-        raise source.error_at(f"--time-unit does not apply to the format {chosen}: leave it out")
-    if chosen == "journal":
-        return _journal(source, progress)
+    head = source.head(_SNIFF_BYTES)
+    file_format = "etcd-report" if len(sources) > 1 else format or _detect_format(source, head)
+    if time_unit is not None and file_format not in _UNITLESS_FORMATS:
+        raise source.error_at(
+            f"--time-unit does not apply to the format {file_format}: leave it out"
+        )
+    if file_format == "journal":
+        return _load_journal(source, progress)
     try:
-        if chosen == "notation":
-            return Reading(_notation("".join(source.pieces(progress)), str(source.path)), chosen)
-        if chosen == "jepsen-edn" and beginning.startswith(EXPORT_BEGINS) and time_unit is None:
+        if file_format == "notation":
+            return ParsedHistory(
+                _parse_notation("".join(source.blocks(progress)), str(source.path)), file_format
+            )
+        if file_format == "jepsen-edn" and head.startswith(EXPORT_PREFIX) and time_unit is None:
             history, events, left_out = read_export(source, codec, rename, progress)
-            return Reading(history, chosen, left_out=left_out, events=events)
-        made = read_foreign(
-            sources, chosen, codec, renamed=rename, time_unit=time_unit, progress=progress
+            return ParsedHistory(history, file_format, left_out=left_out, events=events)
+        assembled = read_foreign(
+            sources, file_format, codec, renames=rename, time_unit=time_unit, progress=progress
         )
     except MalformedHistory as error:
         # Any JSON begins like Jepsen's, and any table of numbers like notation.
         cause = error.__cause__
-        if cause.number == 0 if isinstance(cause, Strange) else error.line == 1 and not error.field:
-            place = Place(error.line or 1, error.column or 1)
-            raise source.error_at(error.problem + _OTHER_FORMATS, place, error.field) from error
+        if (
+            cause.number == 0
+            if isinstance(cause, MalformedRecord)
+            else error.line == 1 and not error.field
+        ):
+            location = Location(error.line or 1, error.column or 1)
+            raise source.error_at(
+                error.problem + _OTHER_FORMATS_HINT, location, error.field
+            ) from error
         raise
-    return Reading(format=chosen, **made._asdict())
+    return ParsedHistory(format=file_format, **assembled._asdict())
 
 
-def opening_of(path: Path) -> Opened | None:
-    """Return the ``Opened`` event on the first line of a journal or a run's export, if any.
+def read_header(path: Path) -> JournalHeader | None:
+    """Return the ``JournalHeader`` event on the first line of a journal or a run's export, if any.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
     """
-    line, _, _ = sources_of(path)[0].beginning(_LOOKED_AT).partition("\n")
-    if line.startswith(EXPORT_BEGINS):
-        return opening_in(line)
+    line, _, _ = sources_of(path)[0].head(_SNIFF_BYTES).partition("\n")
+    if line.startswith(EXPORT_PREFIX):
+        return parse_header(line)
     try:
-        return msgspec.json.decode(line, type=Opened)
+        return msgspec.json.decode(line, type=JournalHeader)
     except msgspec.DecodeError:
         return None
 
 
-def _format_of(source: TextFile, beginning: str) -> str:
+def _detect_format(source: TextFile, head: str) -> str:
     """Return the format of a file that begins with these characters."""
-    start = beginning.lstrip(" \t\r\n")
+    start = head.lstrip(" \t\r\n")
     if not start:
         return "notation"  # Treat blank text as notation, which allows blank lines.
-    for name, pattern in _BEGINNINGS:
+    for name, pattern in _FORMAT_PATTERNS:
         if pattern.match(start):
             return name
     raise source.error_at(
         f"unknown format: the file begins with {start[:20]!a}, but must be a journal, EDN, JSON, "
-        f"a Jepsen log or notation{_OTHER_FORMATS}",
-        BEGINNING,
+        f"a Jepsen log or notation{_OTHER_FORMATS_HINT}",
+        FILE_START,
     )
 
 
 _FIELDS: Final = r"(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?"
 """Matches some fields of a JSON object, with the objects in them."""
 
-_BEGINNINGS: Final = tuple(
+_FORMAT_PATTERNS: Final = tuple(
     (name, re.compile(pattern, re.DOTALL))
     for name, pattern in (
         ("journal", r'\{\s*"event"|\{\s*"[^{}]*"event"\s*:'),
@@ -206,27 +216,27 @@ _BEGINNINGS: Final = tuple(
 """The pattern with which the files of each format begin; the first pattern that matches decides."""
 
 
-def _journal(source: TextFile, progress: Progress) -> Reading:
+def _load_journal(source: TextFile, progress: Progress) -> ParsedHistory:
     """Read one of Hearsay's journals."""
-    if source.is_packed():
-        return _packed_journal(source, progress)
+    if source.is_gzipped():
+        return _load_gzipped_journal(source, progress)
     try:
         journal = read_journal(source.path, progress)
-        left_out = tuple(unknown_fields(journal.unused).items())
+        left_out = tuple(count_unknown_fields(journal.unknown_fields).items())
         history = history_of(journal)
-        return Reading(history, "journal", left_out, torn=journal.torn, events=journal.events)
+        return ParsedHistory(history, "journal", left_out, torn=journal.torn, events=journal.events)
     except MalformedHistory as error:
         raise _with_column(error, source) from error
 
 
-def _packed_journal(source: TextFile, progress: Progress) -> Reading:
+def _load_gzipped_journal(source: TextFile, progress: Progress) -> ParsedHistory:
     """Read a compressed journal, by unpacking it into a temporary directory."""
     with TemporaryDirectory() as directory:
         path = Path(directory) / "journal.jsonl"
         with path.open("w", encoding="utf-8") as stream:
-            stream.writelines(source.pieces(progress))
+            stream.writelines(source.blocks(progress))
         try:
-            return _journal(TextFile(path), lambda _: None)
+            return _load_journal(TextFile(path), lambda _: None)
         except MalformedHistory as error:
             raise MalformedHistory(
                 error.problem,
@@ -242,10 +252,10 @@ def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
     if error.line is None:
         return error
     text = next(islice(source.lines(), error.line - 1, None), "")
-    if len(text) > _PLACED_MAX:
+    if len(text) > _LOCATE_CHARS_MAX:
         return error
     return source.error_at(
-        error.problem, Place(error.line, _column(text, error.field)), error.field
+        error.problem, Location(error.line, _column(text, error.field)), error.field
     )
 
 
@@ -254,16 +264,16 @@ def _column(line: str, field: str | None) -> int:
     begin = 0
     try:
         for name in (field or "").split("."):
-            span = next(spans(line[begin:]), None)
+            span = next(scan_spans(line[begin:]), None)
             if span is None:
                 return len(line) + 1  # The line ends in the middle of a value.
             begin += span.fields.get(name, 0)
-    except Fault as fault:
-        begin += fault.at
+    except EdnSyntaxError as error:
+        begin += error.offset
     return begin + 1
 
 
-def _notation(text: str, file: str) -> History:
+def _parse_notation(text: str, file: str) -> History:
     try:
         return parse_history(text)
     except MalformedHistory as error:

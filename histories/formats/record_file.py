@@ -10,12 +10,18 @@ from typing import Final, NamedTuple
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progress, TextFile
+from hearsay.histories.formats.source import (
+    FILE_START,
+    VALUE_CHARS_MAX,
+    Location,
+    Progress,
+    TextFile,
+)
 from hearsay.histories.formats.syntax.edn import (
-    Fault,
-    spans,
+    EdnSyntaxError,
+    parse_values,
+    scan_spans,
     unfinished_error,
-    values,
     without_comments,
 )
 
@@ -23,20 +29,20 @@ _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
 _CLOSING: Final = {"[": "]", "(": ")"}
 _BETWEEN_MAPS: Final = re.compile(r"\}[\s,]*(?:\#[\w.]+\s*)?\Z")
-_BETWEEN_MAX: Final = 200
+_LOOKBACK_CHARS: Final = 200
 """The number of characters to search backwards from an entry for the end of the previous entry."""
 
 
 class Chunk(NamedTuple):
     """A piece of a file that holds whole values: where it begins, its text, and those values."""
 
-    place: Place
+    location: Location
     text: str
     values: list[Data]
 
 
 @dataclass(frozen=True, slots=True)
-class Documents:
+class RecordFile:
     """An EDN or JSON file of history entries, which may be enclosed in one pair of brackets."""
 
     source: TextFile
@@ -49,54 +55,61 @@ class Documents:
             UnreadableHistory: The file cannot be opened or read.
         """
         text = ""
-        place = BEGINNING
-        enough = 0
+        location = FILE_START
+        min_chars = 0
         closing = ""
-        for piece in chain(self.source.pieces(progress), (None,)):
+        for piece in chain(self.source.blocks(progress), (None,)):
             text += piece or ""
-            if piece is not None and len(text) < enough:
+            if piece is not None and len(text) < min_chars:
                 continue
             try:
-                chunk, end, closing = _next(text, place, closing, is_last=piece is None)
-            except Fault as fault:
-                raise self.source.error_at(fault.problem, place.after(text, fault.at)) from fault
+                chunk, end, closing = _parse_chunk(text, location, closing, is_last=piece is None)
+            except EdnSyntaxError as error:
+                raise self.source.error_at(
+                    error.problem, location.after(text, error.offset)
+                ) from error
             if end:
                 yield chunk
-                place = place.after(text, end)
+                location = location.after(text, end)
                 text = text[end:]
-                enough = 0
-            elif len(text) > VALUE_MAX:
+                min_chars = 0
+            elif len(text) > VALUE_CHARS_MAX:
                 begin = len(text) - len(text.lstrip(_BLANK))
                 raise self.source.error_at(
-                    f"a value is longer than {VALUE_MAX:,} characters", place.after(text, begin)
+                    f"a value is longer than {VALUE_CHARS_MAX:,} characters",
+                    location.after(text, begin),
                 )
             else:
-                enough = 2 * len(text)
+                min_chars = 2 * len(text)
 
-    def maps(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
+    def records(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
         """Yield (index, value) for each record of the file.  Raises the errors of ``chunks``."""
         return enumerate(chain.from_iterable(chunk.values for chunk in self.chunks(progress)))
 
-    def place_of(self, number: int, field: str) -> Place:
+    def locate(self, number: int, field: str) -> Location:
         """Return where ``field`` starts in entry ``number``; if absent, where the entry starts."""
         for chunk in self.chunks():
             if number < len(chunk.values):
-                span = list(spans(chunk.text))[number]
-                return chunk.place.after(chunk.text, span.fields.get(field, span.begin))
+                span = list(scan_spans(chunk.text))[number]
+                return chunk.location.after(chunk.text, span.fields.get(field, span.begin))
             number -= len(chunk.values)
         raise AssertionError("the entry was not found when the file was read again")
 
-    def too_deep(self) -> MalformedHistory:
+    def nesting_error(self) -> MalformedHistory:
         """Return the error for a value that is nested too deeply, with its place."""
         for chunk in self.chunks():
             try:
-                list(spans(chunk.text))
-            except Fault as fault:
-                return self.source.error_at(fault.problem, chunk.place.after(chunk.text, fault.at))
+                list(scan_spans(chunk.text))
+            except EdnSyntaxError as error:
+                return self.source.error_at(
+                    error.problem, chunk.location.after(chunk.text, error.offset)
+                )
         raise AssertionError("no deeply nested value was found when the file was read again")
 
 
-def _next(text: str, place: Place, closing: str, *, is_last: bool) -> tuple[Chunk, int, str]:
+def _parse_chunk(
+    text: str, location: Location, closing: str, *, is_last: bool
+) -> tuple[Chunk, int, str]:
     """Parse ``text``, the next piece of a file, up to the end of its last complete value.
 
     Return the parsed chunk, the number of characters consumed, and ``closing`` for the next call.
@@ -107,7 +120,7 @@ def _next(text: str, place: Place, closing: str, *, is_last: bool) -> tuple[Chun
     whole = text
     if ";" in text:
         whole = without_comments(text if is_last else text[: text.rfind("\n") + 1])
-    if place == BEGINNING and (first := _BRACKET.match(whole)):
+    if location == FILE_START and (first := _BRACKET.match(whole)):
         closing = _CLOSING[first[1]]
         whole = whole[: first.end() - 1] + " " + whole[first.end() :]
     if closing and (content := whole.rstrip(_BLANK)).endswith(closing):
@@ -115,35 +128,35 @@ def _next(text: str, place: Place, closing: str, *, is_last: bool) -> tuple[Chun
         whole = content[:-1]
         closing = "" if is_last else closing
     likely_end = len(whole) if is_last else _likely_end(whole)
-    found, end = _whole_values(whole, likely_end)
+    found, end = _parse_complete_values(whole, likely_end)
     if is_last:
         if whole[end:].strip(_BLANK) or closing:
             raise unfinished_error(whole)
         end = len(text)
-    return Chunk(place, whole[:end], found), end, closing
+    return Chunk(location, whole[:end], found), end, closing
 
 
-def _whole_values(text: str, end: int) -> tuple[list[Data], int]:
+def _parse_complete_values(text: str, end: int) -> tuple[list[Data], int]:
     """Parse the complete values that begin ``text``; return them and the offset just past them.
 
     ``end`` is a guess at that offset, so ``values(text[:end])`` is tried first. If that fails, as
     when the guess cuts a value in two, a slower scan finds the true offset.
     """
     try:
-        return values(text[:end]), end
+        return parse_values(text[:end]), end
     except (ValueError, RecursionError):
         pass
-    end = max((span.end for span in spans(text)), default=0)
+    end = max((span.end for span in scan_spans(text)), default=0)
     try:
-        return values(text[:end]), end
+        return parse_values(text[:end]), end
     except (ValueError, RecursionError) as error:
-        raise Fault(f"neither EDN nor JSON: {error}", 0) from error
+        raise EdnSyntaxError(f"neither EDN nor JSON: {error}", 0) from error
 
 
 def _likely_end(text: str) -> int:
     """Estimate where the last complete history entry in ``text`` ends; 0 if none is found."""
     begin = len(text)
     while (begin := text.rfind("{", 0, begin)) > 0:
-        if between := _BETWEEN_MAPS.search(text, max(begin - _BETWEEN_MAX, 0), begin):
+        if between := _BETWEEN_MAPS.search(text, max(begin - _LOOKBACK_CHARS, 0), begin):
             return between.start() + 1
     return 0

@@ -18,20 +18,20 @@ from operator import le, lt
 from statistics import median_low
 from typing import Final
 
-from hearsay.histories.formats.codec import Unreadable
+from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.timestamps import parse_date, parse_time
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import counted_phrase, describe_duration
-from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds
+from hearsay.histories.quantities import describe_duration, format_count_phrase
+from hearsay.histories.time_units import TIME_UNITS, guess_unit, to_nanos
 
-SLACK_NS: Final = 1_000_000
+JITTER_MAX_NS: Final = 1_000_000
 """The most nanoseconds by which jitter puts a time out of order.
 
 Disorder that is longer than the calls concerned is not jitter either, however short it is.
 """
 
-UNTIMED: Final = "The file gives no times: events are numbered in file order, from 0."
+UNTIMED_NOTE: Final = "The file gives no times: events are numbered in file order, from 0."
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,23 +39,23 @@ class Times:
     """The time of each entry.
 
     Attributes:
-        of: ``of[i]`` is the time of entry i, in nanoseconds; never negative.
+        nanos: ``nanos[i]`` is the time of entry i, in nanoseconds; never negative.
         measured: True if the times come from the file. Otherwise they only give the order.
         notes: Sentences about how the times were read or changed.
         unit: The unit of the file's times; ``None`` if nothing shows it, and they are taken as ns.
     """
 
-    of: Sequence[int]
+    nanos: Sequence[int]
     measured: bool
     notes: tuple[str, ...] = ()
     unit: str | None = None
 
-    def elapsed(self, since: HistoryEntry, until: HistoryEntry) -> int:
+    def elapsed_ns(self, since: HistoryEntry, until: HistoryEntry) -> int:
         """Return the nanoseconds between the file's times of two entries; 0 if they are unknown."""
-        first, last = _number(since), _number(until)
+        first, last = _raw_time(since), _raw_time(until)
         if not self.measured or first is None or last is None:
             return 0
-        return round((last - first) * UNITS[self.unit or "ns"])
+        return round((last - first) * TIME_UNITS[self.unit or "ns"])
 
 
 def times_of(
@@ -66,37 +66,37 @@ def times_of(
     Args:
         entries: In the order of the file.
         in_order: True if that order means anything; otherwise only the times do.
-        unit: The unit of times that are numbers, a key of ``UNITS``; by default it is guessed.
+        unit: The unit of times that are numbers, a key of ``TIME_UNITS``; by default it is guessed.
 
     Raises:
-        Unreadable: A time is neither a number nor a date, a call ended before it began, its process
+        CodecError: A time is neither a number nor a date, a call ended before it began, its process
             called again before it ended, or neither times nor order show when all calls were made.
     """
-    timed, numbers = _given(entries)
+    timed, numbers = _timed_entries(entries)
     numbered = range(len(entries))
     if not timed:
-        return Times(numbered, measured=False, notes=(UNTIMED,))
-    known_times, unit, notes = _converted(timed, numbers, unit)
-    ordered = all(map(le, known_times, islice(known_times, 1, None)))
+        return Times(numbered, measured=False, notes=(UNTIMED_NOTE,))
+    times_ns, unit, notes = _convert_to_nanos(timed, numbers, unit)
+    ordered = all(map(le, times_ns, islice(times_ns, 1, None)))
     if len(timed) < len(entries):
         share = f"{len(timed):,} of {len(entries):,} entries have a time"
-        if not ordered and not _is_jitter(timed, known_times):
+        if not ordered and not _is_jitter(timed, times_ns):
             untimed = next(
                 entry for entry in entries if entry.time is None and entry.type != "info"
             )
             problem = f"is missing: only {share}, and those contradict the order of the file"
-            raise Unreadable(problem, untimed, "time")
+            raise CodecError(problem, untimed, "time")
         note = f"Only {share}: events are numbered in the order of the file, from 0."
         return Times(numbered, measured=False, notes=(note,))
-    if ordered and len(known_times) > 1 and known_times[0] == known_times[-1]:
+    if ordered and len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
         note = "All entries have the same time: events are numbered in the order of the file."
         return Times(numbered, measured=False, notes=(note,))
     if not ordered:
-        known_times, changes = _mended(entries, known_times, in_order=in_order)
+        times_ns, changes = _repair_order(entries, times_ns, in_order=in_order)
         notes += changes
-    elif in_order and not all(map(lt, known_times, islice(known_times, 1, None))):
-        known_times = _untied(entries, known_times)
-    return Times(known_times, measured=True, notes=notes, unit=unit)
+    elif in_order and not all(map(lt, times_ns, islice(times_ns, 1, None))):
+        times_ns = _break_ties(entries, times_ns)
+    return Times(times_ns, measured=True, notes=notes, unit=unit)
 
 
 def unit_note(unit: str) -> str:
@@ -104,7 +104,7 @@ def unit_note(unit: str) -> str:
     return f"The times are taken to be in {unit}; if they are not, add --time-unit."
 
 
-def _given(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], list[float]]:
+def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], list[float]]:
     """Return the entries that have a time, and those times as numbers."""
     whole: list[float] = [entry.time for entry in entries if type(entry.time) is int]
     if len(whole) == len(entries):
@@ -113,10 +113,10 @@ def _given(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], lis
     numbers: list[float] = []
     latest: dict[int, float | None] = {}
     for entry in entries:
-        number = _number(entry)
+        number = _raw_time(entry)
         if number is None and entry.time is not None:
             problem = "must be a number, or a date such as 2026-03-02T10:11:12.345Z"
-            raise Unreadable(problem, entry, "time")
+            raise CodecError(problem, entry, "time")
         if number is None and entry.type == "info":
             # It does not matter when a client gave up.
             number = latest.get(entry.process)
@@ -127,7 +127,7 @@ def _given(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], lis
     return timed, numbers
 
 
-def _number(entry: HistoryEntry) -> float | None:
+def _raw_time(entry: HistoryEntry) -> float | None:
     """Return the time of an entry in the file's unit, or in nanoseconds if it is a date."""
     match entry.time:
         case bool():
@@ -144,7 +144,7 @@ def _is_dated(entry: HistoryEntry) -> bool:
     return type(entry.time) is str and parse_date(entry.time) is not None
 
 
-def _converted(
+def _convert_to_nanos(
     entries: Sequence[HistoryEntry], numbers: Sequence[float], unit: str | None
 ) -> tuple[list[int], str | None, tuple[str, ...]]:
     """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
@@ -152,90 +152,96 @@ def _converted(
     texts = (entry for entry in entries if type(entry.time) is str)
     if dated := next(filter(_is_dated, texts), None):
         if unit is not None:
-            raise Unreadable("is a date, which has no unit: leave out --time-unit", dated, "time")
+            raise CodecError("is a date, which has no unit: leave out --time-unit", dated, "time")
         for entry in entries:
             if entry.time is not None and not _is_dated(entry):
-                raise Unreadable("is a number, but other times are dates", entry, "time")
+                raise CodecError("is a number, but other times are dates", entry, "time")
         unit = "ns"
     elif unit is None and (unit := guess_unit(numbers)) and unit != "ns":
         notes = (unit_note(unit),)
-    known_times = in_nanoseconds(numbers, unit or "ns")
-    if (latest := max(known_times)) + len(known_times) >= FOREVER:
+    times_ns = to_nanos(numbers, unit or "ns")
+    if (latest := max(times_ns)) + len(times_ns) >= FOREVER:
         problem = "is more than 292 years (2**63 ns) after the first entry"
-        raise Unreadable(problem, entries[known_times.index(latest)], "time")
-    return known_times, unit, notes
+        raise CodecError(problem, entries[times_ns.index(latest)], "time")
+    return times_ns, unit, notes
 
 
-def _mended(
-    entries: Sequence[HistoryEntry], known_times: list[int], *, in_order: bool
+def _repair_order(
+    entries: Sequence[HistoryEntry], times_ns: list[int], *, in_order: bool
 ) -> tuple[list[int], tuple[str, ...]]:
-    """Return the times to use when ``known_times`` contradicts the file's order, and notes.
+    """Return the times to use when ``times_ns`` contradicts the file's order, and notes.
 
     If the disorder is jitter, the calls' intervals are widened to allow for both orders. If it is
     more, or the order of the file means nothing (``in_order`` is false), only the times count.
     """
-    own = _in_order_of_processes(entries, known_times)
+    adjusted = _monotonic_per_process(entries, times_ns)
     if not in_order:
-        raised = [new - old for new, old in zip(own, known_times, strict=True) if new > old]
-        return own, (f"{_disorder(raised)}: each process keeps its order.",) if raised else ()
-    latest = accumulate(known_times, max)
-    late = _disorder(
-        [top - time for top, time in zip(latest, known_times, strict=True) if top > time]
+        raised = [new - old for new, old in zip(adjusted, times_ns, strict=True) if new > old]
+        return adjusted, (
+            f"{_describe_disorder(raised)}: each process keeps its order.",
+        ) if raised else ()
+    latest = accumulate(times_ns, max)
+    late = _describe_disorder(
+        [top - time for top, time in zip(latest, times_ns, strict=True) if top > time]
     )
-    if not _is_jitter(entries, own):
-        return own, (
+    if not _is_jitter(entries, adjusted):
+        return adjusted, (
             f"{late}: events are ordered by their times, not by their position in the file.",
         )
-    return _untied(entries, _widened(entries, own)), (
+    return _break_ties(entries, _widen_intervals(entries, adjusted)), (
         f"{late}: calls count as concurrent where times and file disagree.",
     )
 
 
-def _disorder(amounts: Sequence[int]) -> str:
-    count = counted_phrase(len(amounts), "times")
-    return f"The file has {count} out of order, by up to {describe_duration(max(amounts))}"
+def _describe_disorder(amounts_ns: Sequence[int]) -> str:
+    count = format_count_phrase(len(amounts_ns), "times")
+    return f"The file has {count} out of order, by up to {describe_duration(max(amounts_ns))}"
 
 
 def _is_jitter(entries: Sequence[HistoryEntry], times: Sequence[int]) -> bool:
     """Return whether no time is behind an earlier entry's by more than jitter can explain.
 
-    That is ``SLACK_NS``, or the duration of the call of either entry if that is shorter.
+    That is ``JITTER_MAX_NS``, or the duration of the call of either entry if that is shorter.
     """
-    allowed = [SLACK_NS] * len(entries)
-    for begun, ended in _calls(entries):
-        allowed[begun] = allowed[ended] = min(SLACK_NS, abs(times[ended] - times[begun]))
+    tolerance_ns = [JITTER_MAX_NS] * len(entries)
+    for begun, ended in _call_positions(entries):
+        tolerance_ns[begun] = tolerance_ns[ended] = min(
+            JITTER_MAX_NS, abs(times[ended] - times[begun])
+        )
     top = 0
-    for at, time in enumerate(times):
+    for index, time in enumerate(times):
         if time >= times[top]:
-            top = at
-        elif times[top] - time > min(allowed[at], allowed[top]):
+            top = index
+        elif times[top] - time > min(tolerance_ns[index], tolerance_ns[top]):
             return False
     return True
 
 
-def _calls(entries: Sequence[HistoryEntry]) -> Iterator[tuple[int, int]]:
+def _call_positions(entries: Sequence[HistoryEntry]) -> Iterator[tuple[int, int]]:
     """Yield the positions of the invocation and the completion of each call that has both."""
-    calling: dict[int, int] = {}
-    for at, entry in enumerate(entries):
+    pending: dict[int, int] = {}
+    for index, entry in enumerate(entries):
         if entry.type == "invoke":
-            calling[entry.process] = at
-        elif entry.process in calling:
-            yield calling.pop(entry.process), at
+            pending[entry.process] = index
+        elif entry.process in pending:
+            yield pending.pop(entry.process), index
 
 
-def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
+def _monotonic_per_process(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return ``times``, each raised to at least the previous time of the same process.
 
-    Raises Unreadable if that takes more than ``SLACK_NS``, or than a typical call lasts.
+    Raises Unreadable if that takes more than ``JITTER_MAX_NS``, or than a typical call lasts.
     """
-    durations = (times[ended] - times[begun] for begun, ended in _calls(entries))
-    allowed = min(SLACK_NS, median_low([each for each in durations if each > 0] or [SLACK_NS]))
+    durations = (times[ended] - times[begun] for begun, ended in _call_positions(entries))
+    tolerance_ns = min(
+        JITTER_MAX_NS, median_low([each for each in durations if each > 0] or [JITTER_MAX_NS])
+    )
     last: dict[int, int] = {}
-    mended: list[int] = []
+    repaired: list[int] = []
     for entry, time in zip(entries, times, strict=True):
         before = last.get(entry.process, time)
-        if before - time > allowed:
-            raise Unreadable(
+        if before - time > tolerance_ns:
+            raise CodecError(
                 f"process {entry.process} "
                 + (
                     "made a call before its previous call had ended"
@@ -247,29 +253,29 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
                 entry,
                 "time",
             )
-        mended.append(max(before, time))
-        last[entry.process] = mended[-1]
-    return mended
+        repaired.append(max(before, time))
+        last[entry.process] = repaired[-1]
+    return repaired
 
 
-def _untied(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
+def _break_ties(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return ``times``, raised by nanoseconds so that the order of the file decides between equals.
 
     Intervals that touch are concurrent, so an invocation must be later than the completions that
     are listed before it: "ok at 5, invoke at 5, ok at 5" becomes 5, 6, 6.
     """
-    untied = list(times)
+    result = list(times)
     now, ended = 0, -1
-    for at in sorted(range(len(times)), key=times.__getitem__):
-        if entries[at].type == "invoke":
-            now = max(now, times[at], ended + 1)
+    for index in sorted(range(len(times)), key=times.__getitem__):
+        if entries[index].type == "invoke":
+            now = max(now, times[index], ended + 1)
         else:
-            now = ended = max(now, times[at])
-        untied[at] = now
-    return untied
+            now = ended = max(now, times[index])
+        result[index] = now
+    return result
 
 
-def _widened(entries: Sequence[HistoryEntry], own: Sequence[int]) -> list[int]:
+def _widen_intervals(entries: Sequence[HistoryEntry], adjusted: Sequence[int]) -> list[int]:
     """Return a new time for each entry, so that calls overlap where their order is in doubt.
 
     Suppose that the file lists A's completion at time 12, then B's invocation at time 10. The
@@ -277,23 +283,23 @@ def _widened(entries: Sequence[HistoryEntry], own: Sequence[int]) -> list[int]:
     that, each invocation gets the smallest timestamp from its line down, and each completion the
     largest from its line up. Calls of the same process never come to overlap.
 
-    ``own`` has the time of each entry.
+    ``adjusted`` has the time of each entry.
     """
-    times, latest = list(own), list(accumulate(own, max))
+    times, latest = list(adjusted), list(accumulate(adjusted, max))
     following: dict[int, int] = {}
-    earliest = own[-1]
-    for at in range(len(own) - 1, -1, -1):
-        process = entries[at].process
-        earliest = min(earliest, own[at])
-        if entries[at].type == "invoke":
-            times[at] = earliest
-            following[process] = own[at]
+    earliest = adjusted[-1]
+    for index in range(len(adjusted) - 1, -1, -1):
+        process = entries[index].process
+        earliest = min(earliest, adjusted[index])
+        if entries[index].type == "invoke":
+            times[index] = earliest
+            following[process] = adjusted[index]
         else:
-            times[at] = min(latest[at], following.get(process, latest[at]))
+            times[index] = min(latest[index], following.get(process, latest[index]))
     ended: dict[int, int] = {}
-    for at, entry in enumerate(entries):
+    for index, entry in enumerate(entries):
         if entry.type == "invoke":
-            times[at] = max(times[at], ended.get(entry.process, 0))
+            times[index] = max(times[index], ended.get(entry.process, 0))
         else:
-            ended[entry.process] = times[at]
+            ended[entry.process] = times[index]
     return times

@@ -9,22 +9,22 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.spelling import choose_from
+from hearsay.base.spelling import suggest_choices
 from hearsay.histories.cluster.partial_trace import (
-    KINDS,
+    EVENT_TYPES,
     PartialEvent,
     PartialTrace,
     required_fields,
 )
-from hearsay.histories.cluster.poll import role_of
+from hearsay.histories.cluster.poll import normalize_role
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.journal import decoded, numbered_lines
+from hearsay.histories.journal import decode_line, numbered_lines
 
-RESTART: Final = b'\n{"type":"booted"}\n'
+RESTART_MARKER: Final = b'\n{"type":"booted"}\n'
 """What Hearsay adds to a trace before it restarts the node; it also ends a torn line."""
 
-_FIELDS: Final = {kind: {"type", *event.__struct_fields__} for kind, event in KINDS.items()}
-_A_KIND: Final = re.compile(rf'"type"\s*:\s*"({"|".join(KINDS)})"'.encode())
+_FIELDS: Final = {kind: {"type", *event.__struct_fields__} for kind, event in EVENT_TYPES.items()}
+_EVENT_TYPE: Final = re.compile(rf'"type"\s*:\s*"({"|".join(EVENT_TYPES)})"'.encode())
 _PADDING: Final = b"\0 \t\r\n"
 _STRING: Final = re.compile(rb'"(?:[^"\\]|\\.)*+"')
 _OPENING: Final = re.compile(rb'\{\s*"')
@@ -32,12 +32,12 @@ _OPENINGS_MAX: Final = 8
 """The next life's event is looked for at the last so many braces of a torn line."""
 
 
-def traces_in(directory: Path) -> dict[str, Path]:
+def find_traces(directory: Path) -> dict[str, Path]:
     """Return each node's file, ``NODE/trace.jsonl`` or ``NODE.jsonl``; {} if there are none."""
     found = {path.parent.name: path for path in directory.glob("*/trace.jsonl")}
-    beside = {path.stem: path for path in directory.glob("*.jsonl")}
-    if any(map(_is_trace, beside.values())):
-        found |= beside
+    top_level = {path.stem: path for path in directory.glob("*.jsonl")}
+    if any(map(_is_trace, top_level.values())):
+        found |= top_level
     return dict(sorted(found.items()))
 
 
@@ -45,7 +45,7 @@ def _is_trace(path: Path) -> bool:
     if re.fullmatch(r"n\d+", path.stem):
         return True
     with suppress(OSError), path.open("rb") as file:
-        return _A_KIND.search(file.readline(2**16)) is not None
+        return _EVENT_TYPE.search(file.readline(2**16)) is not None
     return False
 
 
@@ -57,7 +57,7 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
         MalformedHistory: A line is no event; the error names file, line and field.
     """
     file = str(path)
-    unused: dict[str, int] = {}
+    unknown_fields: dict[str, int] = {}
     steps: list[PartialEvent] = []
     torn: dict[int, int] = {}  # For each torn line, the number of steps before it.
 
@@ -65,52 +65,54 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
         try:
             fields = msgspec.json.decode(line, type=dict[str, Any])
         except (msgspec.DecodeError, UnicodeDecodeError):
-            if (rest := _after_tear(line)) is None:
+            if (rest := _recover_torn_line(line)) is None:
                 raise
             torn[number] = len(steps)
             return decode(rest) if rest else None
-        return _step(fields, node, file, number, unused)
+        return _parse_event(fields, node, file, number, unknown_fields)
 
     for number, line in numbered_lines(path):
-        if (text := line.strip(_PADDING)) and (step := decoded(decode, text, file, number)):
+        if (text := line.strip(_PADDING)) and (step := decode_line(decode, text, file, number)):
             steps.append(step)
     if any(step.type == "booted" for step in steps):
         for number, before in torn.items():
             if before < len(steps) and steps[before].type != "booted":
                 problem = "not JSON: the line is cut short, but the node did not restart after it"
                 raise MalformedHistory(problem, file=file, line=number)
-    return PartialTrace(file=file, steps=tuple(steps), torn=tuple(torn), unused=unused)
+    return PartialTrace(
+        file=file, steps=tuple(steps), torn_lines=tuple(torn), unknown_fields=unknown_fields
+    )
 
 
-def _step(
-    fields: dict[str, Any], node: str, file: str, line: int, unused: dict[str, int]
+def _parse_event(
+    fields: dict[str, Any], node: str, file: str, line: int, unknown_fields: dict[str, int]
 ) -> PartialEvent:
     kind = fields.get("type")
-    if not isinstance(kind, str) or kind not in KINDS:
+    if not isinstance(kind, str) or kind not in EVENT_TYPES:
         problem = "is missing" if kind is None else f"{kind!r:.40} is no kind of event"
-        problem += f"; {choose_from(str(kind), KINDS)}"
+        problem += f"; {suggest_choices(str(kind), EVENT_TYPES)}"
         raise MalformedHistory(problem, file=file, line=line, field="type")
     for name in required_fields(kind):
         if fields.get(name) is None:
             raise MalformedHistory("is missing", file=file, line=line, field=name)
     for name in sorted(fields.keys() - _FIELDS[kind]):
-        unused.setdefault(f"{name!r:.40} of {kind}", line)
+        unknown_fields.setdefault(f"{name!r:.40} of {kind}", line)
         del fields[name]
     if isinstance(role := fields.get("role"), str):
-        fields["role"] = role_of(role)
+        fields["role"] = normalize_role(role)
     return msgspec.convert(fields | {"node": node, "line": line}, PartialEvent)
 
 
-def _after_tear(line: bytes) -> bytes | None:
+def _recover_torn_line(line: bytes) -> bytes | None:
     """Return what the next life wrote behind a torn event in ``line``; ``None`` if none is torn."""
     openings = [found.start() for found in _OPENING.finditer(line, 1)]
     for start in reversed(openings[-_OPENINGS_MAX:]):
         head = line[:start].rstrip(_PADDING)
         rest = line[start:]
         # The kill may have come between an event and its newline.
-        if _is_event(rest) and (_is_begun(head) or _is_event(head)):
+        if _is_event(rest) and (_is_unclosed_object(head) or _is_event(head)):
             return rest
-    return b"" if _is_begun(line) else None
+    return b"" if _is_unclosed_object(line) else None
 
 
 def _is_event(text: bytes) -> bool:
@@ -118,10 +120,10 @@ def _is_event(text: bytes) -> bool:
         msgspec.json.decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return False
-    return _A_KIND.search(text) is not None
+    return _EVENT_TYPE.search(text) is not None
 
 
-def _is_begun(text: bytes) -> bool:
+def _is_unclosed_object(text: bytes) -> bool:
     """Return whether ``text`` opens a JSON object that it does not close."""
     outside = _STRING.sub(b"", text).partition(b'"')[0]
     return text.startswith(b"{") and outside.count(b"{") > outside.count(b"}")

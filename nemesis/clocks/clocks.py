@@ -7,7 +7,7 @@ from typing import Final
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import loop_deadline, monotonic_ns, pause
-from hearsay.nemesis.clocks.deadlines import Deadlines
+from hearsay.nemesis.clocks.deadlines import DeadlineHandler
 from hearsay.nemesis.clocks.deviation import ActiveCondition, Deviation
 from hearsay.nemesis.clocks.leased_time import LeasedTime
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting
@@ -17,7 +17,7 @@ from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.node import Node
 
-READING_MAX_S: Final = 1.0
+READ_TIMEOUT_S: Final = 1.0
 """The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""
 
 _POLL_INTERVAL_S: Final = 0.05
@@ -58,39 +58,41 @@ class NodeClock:
         self._deviation = Deviation()
         self._leased = LeasedTime(self._deviation)
         may_slow_down = any(isinstance(each, Drifting) and each.ppm < 0 for each in planned)
-        deadlines = Deadlines(self._leased, may_slow_down=may_slow_down)
+        deadlines = DeadlineHandler(self._leased, may_slow_down=may_slow_down)
         self.handlers: Final[tuple[Handler, ...]] = (self._leased, deadlines)
 
     async def impose(self, condition: ClockCondition) -> None:
         """Add ``condition``; return once every process gets its effect at its next reading."""
-        with self._leased.changing() as time:
-            self._deviation.impose(condition, time)
-        await _until(time)
+        with self._leased.changing() as time_ns:
+            self._deviation.impose(condition, time_ns)
+        await _sleep_until(time_ns)
 
     async def lift(self, condition: ClockCondition) -> Evidence:
         """Undo one ``impose``; return what the node read from its clock meanwhile."""
-        imposed = next((one for one in self._deviation.imposed if one.condition == condition), None)
-        if imposed is None:
+        active = next((one for one in self._deviation.active if one.condition == condition), None)
+        if active is None:
             return Evidence()
-        over = loop_deadline(READING_MAX_S)
-        while isinstance(condition, Bumped) and not imposed.seen and not over():
+        expired = loop_deadline(READ_TIMEOUT_S)
+        while isinstance(condition, Bumped) and not active.last_reading and not expired():
             await pause(_POLL_INTERVAL_S)
-        await self._lift(imposed)
-        if imposed.seen:
-            return Evidence(f"{self._node} read its clock, which {imposed.seen}", effect=True)
+        await self._lift(active)
+        if active.last_reading:
+            return Evidence(
+                f"{self._node} read its clock, which {active.last_reading}", effect=True
+            )
         return Evidence(f"{self._node} did not read its clock meanwhile", effect=False)
 
     async def heal(self) -> None:
-        if self._deviation.imposed:
-            await self._lift(*self._deviation.imposed)
+        if self._deviation.active:
+            await self._lift(*self._deviation.active)
 
     async def _lift(self, *ending: ActiveCondition) -> None:
-        with self._leased.changing() as time:
-            for imposed in ending:
-                self._deviation.lift(imposed, time)
-        await _until(time)
+        with self._leased.changing() as time_ns:
+            for active in ending:
+                self._deviation.lift(active, time_ns)
+        await _sleep_until(time_ns)
 
 
-async def _until(time: int) -> None:
-    while (wait_ns := time - monotonic_ns()) > 0:
+async def _sleep_until(time_ns: int) -> None:
+    while (wait_ns := time_ns - monotonic_ns()) > 0:
         await pause(wait_ns / 1e9)

@@ -29,7 +29,7 @@ from hearsay.nemesis.clocks.leased_time import TIMESPEC, ClockReading, LeasedTim
 from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.call import Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold, Word
+from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Hold, SyscallResult
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
 CHECK_INTERVAL_NS: Final = 100 * MS
@@ -40,20 +40,20 @@ MANY_THREADS: Final = 16
 Each request passes through several of its threads, and holding them would delay every step.
 """
 
-_ABSOLUTE: Final = 1
-_COMMAND, _WAIT_BITSET, _ON_WALL_CLOCK = 0x7F, 9, 0x100
-_WAITS_WITH_PRIORITY: Final = (11, 13)
+_TIMER_ABSTIME: Final = 1
+_FUTEX_CMD_MASK, _FUTEX_WAIT_BITSET, _FUTEX_CLOCK_REALTIME = 0x7F, 9, 0x100
+_FUTEX_PI_WAITS: Final = (11, 13)
 """``FUTEX_WAIT_REQUEUE_PI`` and ``FUTEX_LOCK_PI2``, in which the kernel itself takes a lock."""
-_STOPS: Final = 1 << signal.SIGSTOP - 1
+_SIGSTOP_MASK: Final = 1 << signal.SIGSTOP - 1
 
 
-class Deadlines:
+class DeadlineHandler:
     """The supervisor's handler for the calls that wait until a clock shows a certain time."""
 
     traps: Final = (
         Trap("futex").when(1, 8).when(3),  # The commands from 8 on, if they have a time-out.
         Trap("clock_nanosleep"),
-        *(Trap(name).when(1, _ABSOLUTE) for name in ("timerfd_settime", "timer_settime")),
+        *(Trap(name).when(1, _TIMER_ABSTIME) for name in ("timerfd_settime", "timer_settime")),
         Trap("futex_waitv").when(3),
         *(Trap(name).when(4) for name in ("mq_timedsend", "mq_timedreceive")),
     )
@@ -62,7 +62,7 @@ class Deadlines:
         """Follow ``clocks``; ``may_slow_down`` says whether a fault of the run will slow them."""
         self._clocks = clocks
         self._may_slow_down = may_slow_down
-        self._processes: dict[int, int] = {}
+        self._pid_by_thread: dict[int, int] = {}
         """The process of each thread that has waited; asking Linux costs as much as the rest."""
         self._thread_counts: Counter[int] = Counter()
 
@@ -70,116 +70,118 @@ class Deadlines:
         first, second, third, fourth, *_ = call.arguments
         with suppress(OSError, struct.error, ValueError):  # The kernel finds the mistake, too.
             match call.name:
-                case "futex" if second & _COMMAND == _WAIT_BITSET:
+                case "futex" if second & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
                     [clock] = _clocks_of_deadline(call)
-                    return self._wait(call, clock, _time_at(call, fourth))
-                case "futex" if second & _COMMAND not in _WAITS_WITH_PRIORITY:
+                    return self._wait(call, clock, _read_timespec_ns(call, fourth))
+                case "futex" if second & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
                     return None
-                case "clock_nanosleep" if second & _ABSOLUTE:
-                    return self._wait(call, first, _time_at(call, third))
+                case "clock_nanosleep" if second & _TIMER_ABSTIME:
+                    return self._wait(call, first, _read_timespec_ns(call, third))
                 case "clock_nanosleep":
-                    return self._sleep(call, first, _time_at(call, third))
+                    return self._sleep(call, first, _read_timespec_ns(call, third))
                 case "timerfd_settime":
                     with suppress(PermissionError):
                         return self._set_timer(call)
                 case _:
                     pass
-            if not all(map(self._is_right, _clocks_of_deadline(call))):
+            if not all(map(self._is_accurate, _clocks_of_deadline(call))):
                 call.side_effect = Interference(
                     f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
                     " make that call follow a wrong clock"
                 )
         return None
 
-    def _is_right(self, clock: int) -> bool:
+    def _is_accurate(self, clock: int) -> bool:
         now = self._clocks.read(clock)
-        return now is None or (now.shown == now.true and not now.ppm)
+        return now is None or (now.node_ns == now.true_ns and not now.ppm)
 
     def _is_never_early(self, now: ClockReading, left_ns: int) -> bool:
         """Return whether the node's clock will have gained ``left_ns`` when the kernel's has."""
         return now.ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
 
-    def _sleep(self, call: SystemCall, clock: int, duration: int) -> Decision:
+    def _sleep(self, call: SystemCall, clock: int, duration_ns: int) -> Decision:
         now = self._clocks.read(clock) and self._clocks.read(time.CLOCK_MONOTONIC)
-        if now is None or self._is_never_early(now, duration):
+        if now is None or self._is_never_early(now, duration_ns):
             return None
-        return _Wait(call, self._clocks, time.CLOCK_MONOTONIC, now.shown + duration).look(
+        return _TimedWait(call, self._clocks, time.CLOCK_MONOTONIC, now.node_ns + duration_ns).poll(
             is_held=False
         )
 
-    def _wait(self, call: SystemCall, clock: int, deadline: int) -> Decision:
+    def _wait(self, call: SystemCall, clock: int, deadline_ns: int) -> Decision:
         if (now := self._clocks.read(clock)) is None:
             return None
-        left = deadline - now.shown
-        is_safe = left <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left)
-        if is_safe and self._is_right(clock):
+        left_ns = deadline_ns - now.node_ns
+        is_safe = (
+            left_ns <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left_ns)
+        )
+        if is_safe and self._is_accurate(clock):
             return None
-        word = self._word_of(call) if call.name == "futex" else None
-        if word and self._thread_counts[word.process] >= MANY_THREADS and self._is_right(clock):
+        word = self._futex_word(call) if call.name == "futex" else None
+        if word and self._thread_counts[word.pid] >= MANY_THREADS and self._is_accurate(clock):
             return None
-        return _Wait(call, self._clocks, clock, deadline, word).look(is_held=False)
+        return _TimedWait(call, self._clocks, clock, deadline_ns, word).poll(is_held=False)
 
-    def _word_of(self, futex: SystemCall) -> Word:
+    def _futex_word(self, futex: SystemCall) -> FutexWord:
         address, _, expected, *_ = futex.arguments
-        if futex.thread not in self._processes:
-            self._processes[futex.thread] = process = futex.process()
+        if futex.tid not in self._pid_by_thread:
+            self._pid_by_thread[futex.tid] = process = futex.pid()
             self._thread_counts[process] += 1
-        return Word(
-            self._processes[futex.thread], address, struct.pack("=I", expected & 0xFFFF_FFFF)
+        return FutexWord(
+            self._pid_by_thread[futex.tid], address, struct.pack("=I", expected & 0xFFFF_FFFF)
         )
 
-    def _set_timer(self, call: SystemCall) -> Answer | None:
+    def _set_timer(self, call: SystemCall) -> SyscallResult | None:
         """Set a timerfd in the caller's place, to the true time of its deadline."""
         descriptor, flags, new, old, *_ = call.arguments
-        timer = call.describe(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
+        timer = call.read_proc(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
         clock = int(timer.partition("\n")[0])
-        deadline = _time_at(call, new + TIMESPEC.size)
-        if not deadline or self._is_right(clock) or (now := self._clocks.read(clock)) is None:
+        deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
+        if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
-        true = max(1, now.true + (deadline - now.shown) * PPM // (PPM + now.ppm))
-        setting = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true, SECOND))
-        before = ctypes.create_string_buffer(len(setting))
-        with ExitStack() as closing:
-            closing.callback(os.close, process := pidfd_open(call.process()))
-            closing.callback(os.close, file := pidfd_getfd(process, descriptor))
-            call_libc("timerfd_settime", file, flags, setting, ctypes.addressof(before))
+        true_ns = max(1, now.true_ns + (deadline_ns - now.node_ns) * PPM // (PPM + now.ppm))
+        new_value = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
+        old_value = ctypes.create_string_buffer(len(new_value))
+        with ExitStack() as stack:
+            stack.callback(os.close, pidfd := pidfd_open(call.pid()))
+            stack.callback(os.close, timerfd := pidfd_getfd(pidfd, descriptor))
+            call_libc("timerfd_settime", timerfd, flags, new_value, ctypes.addressof(old_value))
         if old:
-            call.write(old, before.raw)
-        return Answer()
+            call.write(old, old_value.raw)
+        return SyscallResult()
 
 
-class _Wait:
-    """A ``futex`` or ``clock_nanosleep`` that ends when the node's ``clock`` shows ``deadline``."""
+class _TimedWait:
+    """A ``futex`` or ``clock_nanosleep`` that ends when the node's ``clock`` shows ``deadline_ns``."""
 
     def __init__(
         self,
         call: SystemCall,
         clocks: LeasedTime,
         clock: int,
-        deadline: int,
-        word: Word | None = None,
+        deadline_ns: int,
+        word: FutexWord | None = None,
     ) -> None:
         self._call = call
         self._clocks = clocks
         self._clock = clock
-        self._deadline = deadline
+        self._deadline_ns = deadline_ns
         self._word = word
 
-    def look(self, *, is_held: bool = True) -> Decision:
+    def poll(self, *, is_held: bool = True) -> Decision:
         call, word = self._call, self._word
         if word and self._has_changed(word):
-            return Answer(errno.EAGAIN)
+            return SyscallResult(errno.EAGAIN)
         now = self._clocks.read(self._clock)
         assert now is not None
-        if (left := self._deadline - now.shown) <= 0:
-            return Answer(errno.ETIMEDOUT if word else 0)
-        if is_held and _has_signal(call):
-            if not word and not call.arguments[1] & _ABSOLUTE and call.arguments[3]:
-                call.write(call.arguments[3], TIMESPEC.pack(*divmod(left, SECOND)))
-            return Answer(errno.EINTR)
-        return Hold(min(left * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9, self.look, word)
+        if (left_ns := self._deadline_ns - now.node_ns) <= 0:
+            return SyscallResult(errno.ETIMEDOUT if word else 0)
+        if is_held and _has_pending_signal(call):
+            if not word and not call.arguments[1] & _TIMER_ABSTIME and call.arguments[3]:
+                call.write(call.arguments[3], TIMESPEC.pack(*divmod(left_ns, SECOND)))
+            return SyscallResult(errno.EINTR)
+        return Hold(min(left_ns * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9, self.poll, word)
 
-    def _has_changed(self, word: Word) -> bool:
+    def _has_changed(self, word: FutexWord) -> bool:
         try:
             return self._call.read(word.address, len(word.value)) != word.value
         except OSError:  # Its memory was freed once the waker was done with it.
@@ -191,23 +193,23 @@ def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
     first, second, third, _, fifth, _ = call.arguments
     match call.name:
         case "futex":
-            return [time.CLOCK_REALTIME if second & _ON_WALL_CLOCK else time.CLOCK_MONOTONIC]
+            return [time.CLOCK_REALTIME if second & _FUTEX_CLOCK_REALTIME else time.CLOCK_MONOTONIC]
         case "futex_waitv":
             return [fifth]
         case "mq_timedsend" | "mq_timedreceive":
             return [time.CLOCK_REALTIME]
-        case _ if not _time_at(call, third + TIMESPEC.size):
+        case _ if not _read_timespec_ns(call, third + TIMESPEC.size):
             return []
         case "timer_settime":
             with suppress(FileNotFoundError):  # Not every kernel lists the timers.
                 timer = rf"(?ms)^ID: {first}$.*?^ClockID: (\S+)"
-                return [int(clock) for clock in re.findall(timer, call.describe("timers"))]
+                return [int(clock) for clock in re.findall(timer, call.read_proc("timers"))]
         case _:
             pass
     return [time.CLOCK_REALTIME, time.CLOCK_MONOTONIC]
 
 
-def _time_at(call: SystemCall, address: int) -> int:
+def _read_timespec_ns(call: SystemCall, address: int) -> int:
     """Return a ``struct timespec`` of the caller, in nanoseconds."""
     seconds, nanoseconds = TIMESPEC.unpack(call.read(address, TIMESPEC.size))
     if seconds < 0 or not 0 <= nanoseconds < SECOND:
@@ -215,8 +217,8 @@ def _time_at(call: SystemCall, address: int) -> int:
     return int(seconds * SECOND + nanoseconds)
 
 
-def _has_signal(call: SystemCall) -> bool:
+def _has_pending_signal(call: SystemCall) -> bool:
     """Return whether a signal waits for the caller; a stop does not interrupt a wait."""
-    masks = re.findall(r"\n(?:SigPnd|ShdPnd|SigBlk):\t(\w+)", call.describe("status"))
+    masks = re.findall(r"\n(?:SigPnd|ShdPnd|SigBlk):\t(\w+)", call.read_proc("status"))
     own, shared, blocked = (int(mask, 16) for mask in masks)
-    return bool((own | shared) & ~blocked & ~_STOPS)
+    return bool((own | shared) & ~blocked & ~_SIGSTOP_MASK)

@@ -15,96 +15,96 @@ from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed,
 
 @dataclass(slots=True, eq=False)
 class ActiveCondition:
-    """A condition that has been active ``since`` some time.
+    """A condition that has been active ``since_ns`` some time.
 
-    ``seen`` says what the clock showed when the node last read it while the condition made it
+    ``last_reading`` says what the clock showed when the node last read it while the condition made it
     wrong; it is empty until then.
     """
 
     condition: ClockCondition
-    since: int
-    seen: str = ""
+    since_ns: int
+    last_reading: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Setting:
+class ClockState:
     """How wrong a clock is at one moment.
 
     Attributes:
         gained_ns: How far drifts have put all clocks ahead, or behind if negative.
         wall_ns: How far jumps have put the wall clock ahead, in addition.
         ppm: By how many parts per million it runs too fast.
-        until: The time of its next jump, if one is already known.
+        until_ns: The time of its next jump, if one is already known.
         causes: The conditions that contribute; a strobe does so only while it is ahead.
     """
 
     gained_ns: int
     wall_ns: int
     ppm: int
-    until: int | None
+    until_ns: int | None
     causes: tuple[ActiveCondition, ...]
 
-    def note_reading(self) -> None:
+    def record_reading(self) -> None:
         """Record in the causes that the node read the clock."""
         facts = [f"was off by {round((self.gained_ns + self.wall_ns) / 1e6):+,} ms"]
         if self.ppm:
             facts.append(f"ran at {1 + self.ppm / PPM:g} times the true speed")
         for cause in self.causes:
-            cause.seen = " and ".join(facts)
+            cause.last_reading = " and ".join(facts)
 
 
 class Deviation:
     """The conditions of one clock.  It keeps what bumps and drifts have added, once they end."""
 
     def __init__(self) -> None:
-        self.imposed: list[ActiveCondition] = []
+        self.active: list[ActiveCondition] = []
         self._bumped_ns = 0
         self._gained_ns = 0
-        self._changed = 0
+        self._changed_ns = 0
 
-    def impose(self, condition: ClockCondition, now: int) -> None:
-        self._advance(now)
-        self.imposed.append(ActiveCondition(condition, self._changed))
+    def impose(self, condition: ClockCondition, now_ns: int) -> None:
+        self._advance(now_ns)
+        self.active.append(ActiveCondition(condition, self._changed_ns))
 
-    def lift(self, imposed: ActiveCondition, now: int) -> None:
-        """End ``imposed``, unless it has ended already."""
-        if imposed in self.imposed:
-            self._advance(now)
-            self.imposed.remove(imposed)
-            if isinstance(imposed.condition, Bumped):
-                self._bumped_ns += imposed.condition.offset_ns
+    def lift(self, active: ActiveCondition, now_ns: int) -> None:
+        """End ``active``, unless it has ended already."""
+        if active in self.active:
+            self._advance(now_ns)
+            self.active.remove(active)
+            if isinstance(active.condition, Bumped):
+                self._bumped_ns += active.condition.offset_ns
 
-    def at(self, now: int) -> Setting:
-        """Return the setting at ``now``, or at the latest change if that is later."""
-        now = max(now, self._changed)
+    def at(self, now_ns: int) -> ClockState:
+        """Return the setting at ``now_ns``, or at the latest change if that is later."""
+        now_ns = max(now_ns, self._changed_ns)
         wall_ns, ppm = self._bumped_ns, 0
         causes: list[ActiveCondition] = []
-        jumps: list[int] = []
-        for imposed in self.imposed:
-            match condition := imposed.condition:
+        jumps_ns: list[int] = []
+        for active in self.active:
+            match condition := active.condition:
                 case Bumped() | Skewed():
                     wall_ns += condition.offset_ns
                 case Drifting():
                     ppm += condition.ppm
                 case Strobing():
-                    turn = (now - imposed.since) // condition.period_ns
-                    jumps.append(imposed.since + (turn + 1) * condition.period_ns)
-                    if turn % 2:
+                    period = (now_ns - active.since_ns) // condition.period_ns
+                    jumps_ns.append(active.since_ns + (period + 1) * condition.period_ns)
+                    if period % 2:
                         continue
                     wall_ns += condition.offset_ns
                 case _:
                     assert_never(condition)
-            causes.append(imposed)
+            causes.append(active)
         # Several drifts add up and could stop the clock, so it keeps a tenth of its speed.
         ppm = max(ppm, PPM // 10 - PPM)
-        return Setting(
-            gained_ns=self._gained_ns + (now - self._changed) * ppm // PPM,
+        return ClockState(
+            gained_ns=self._gained_ns + (now_ns - self._changed_ns) * ppm // PPM,
             wall_ns=wall_ns,
             ppm=ppm,
-            until=min(jumps, default=None),
+            until_ns=min(jumps_ns, default=None),
             causes=tuple(causes),
         )
 
-    def _advance(self, now: int) -> None:
-        self._gained_ns = self.at(now).gained_ns
-        self._changed = max(now, self._changed)
+    def _advance(self, now_ns: int) -> None:
+        self._gained_ns = self.at(now_ns).gained_ns
+        self._changed_ns = max(now_ns, self._changed_ns)

@@ -10,7 +10,7 @@ out.  Hence:
    has ended. So a monotonic clock neither goes back nor jumps.
 3. Each request for a lease proves that the node has read its clock.
 
-The kernel goes on in true time; ``clocks.Deadlines`` makes up for that.
+The kernel goes on in true time; ``clocks.DeadlineHandler`` makes up for that.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hearsay.base.names import MS, SECOND
-from hearsay.base.wall_clock import monotonic_ns, origin_ns
+from hearsay.base.wall_clock import clock_offset_ns, monotonic_ns
 from hearsay.nemesis.clocks.deviation import Deviation
 from hearsay.nemesis.clocks.vdso import (
-    ASK,
     CLOCKS,
+    MONOTONIC_CLOCKS,
     NO_LEASE,
-    STEADY_CLOCKS,
+    REQUEST_LEASE,
     STUB,
     WALL_CLOCKS,
     Edit,
@@ -43,7 +43,7 @@ from hearsay.nemesis.clocks.vdso import (
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.call import Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer
+from hearsay.nemesis.supervisor.handler import SyscallResult
 
 TIMESPEC: Final = struct.Struct("=qq")
 LEASE_NS: Final = 100 * MS
@@ -51,7 +51,7 @@ LEASE_NS: Final = 100 * MS
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
-_EARLY: Final = Interference(
+_EARLY_TIMEOUTS: Final = Interference(
     "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
     " may have ended too early",
     duration_ns=3 * LEASE_NS,  # The slow lease itself, and the time to notice a death.
@@ -59,13 +59,13 @@ _EARLY: Final = Interference(
 
 
 class ClockReading(NamedTuple):
-    """A clock of the node shows ``shown`` when the kernel's shows ``true``, in nanoseconds.
+    """A clock of the node shows ``node_ns`` when the kernel's shows ``true_ns``, in nanoseconds.
 
     It runs ``ppm`` too fast, and that does not change for the next ``steady_ns`` of true time.
     """
 
-    shown: int
-    true: int
+    node_ns: int
+    true_ns: int
     ppm: int
     steady_ns: int
 
@@ -76,7 +76,7 @@ class LeasedTime:
     traps: Final = (
         Trap("arch_prctl"),
         # A program need not use the vDSO for every reading.  The stub's own calls are spared.
-        Trap("clock_gettime").unless(2, ASK),
+        Trap("clock_gettime").unless(2, REQUEST_LEASE),
         Trap("gettimeofday").when(0),
         Trap("time"),
     )
@@ -85,48 +85,48 @@ class LeasedTime:
         self._deviation = deviation
         self._lock = threading.Lock()
         self._lease = NO_LEASE
-        self._origins = [origin_ns(clock) for clock in CLOCKS]
-        self._patch = _plan_patch(self._origins)
+        self._origins_ns = [clock_offset_ns(clock) for clock in CLOCKS]
+        self._patch = _plan_own_patch(self._origins_ns)
 
     @contextmanager
     def changing(self) -> Iterator[int]:
         """Let the block change the deviation; yield the earliest time for that change."""
         with self._lock:
-            yield max(monotonic_ns(), self._lease.until)
+            yield max(monotonic_ns(), self._lease.until_ns)
 
-    def handle(self, call: SystemCall) -> Answer | None:
+    def handle(self, call: SystemCall) -> SyscallResult | None:
         request, address = call.arguments[:2]
         if call.name != "arch_prctl":
-            return self._tell_time(call)
+            return self._emulate_clock_read(call)
         if request == _ARCH_SET_FS:
-            _apply(self._patch, call)
-        if request != ASK:
+            _apply_patch(self._patch, call)
+        if request != REQUEST_LEASE:
             return None
-        granted, _ = self._grant()
+        granted, _ = self._grant_lease()
         if granted.ppm < 0:
-            call.side_effect = _EARLY
+            call.side_effect = _EARLY_TIMEOUTS
         lease = granted.pack()
         if call.read(address, len(lease)) != lease:  # Or another thread asked first.
-            # The stub reads `until` before and after the rest, and so notices a torn lease.
+            # The stub reads `until_ns` before and after the rest, and so notices a torn lease.
             call.write(address, bytes(_UNTIL_BYTES))
             call.write(address + _UNTIL_BYTES, lease[_UNTIL_BYTES:])
             call.write(address, lease[:_UNTIL_BYTES])
-        return Answer()
+        return SyscallResult()
 
     def read(self, clock: int) -> ClockReading | None:
         """Read the node's clock no. ``clock``; return ``None`` for one that faults leave alone."""
-        if clock not in WALL_CLOCKS and clock not in STEADY_CLOCKS:
+        if clock not in WALL_CLOCKS and clock not in MONOTONIC_CLOCKS:
             return None
-        (lease, now), origin = self._grant(), self._origins[clock]
-        shown = lease.shown(now, is_wall=clock in WALL_CLOCKS)
-        return ClockReading(origin + shown, origin + now, lease.ppm, lease.until - now)
+        (lease, now_ns), origin = self._grant_lease(), self._origins_ns[clock]
+        node_ns = lease.node_time_ns(now_ns, is_wall=clock in WALL_CLOCKS)
+        return ClockReading(origin + node_ns, origin + now_ns, lease.ppm, lease.until_ns - now_ns)
 
-    def _tell_time(self, call: SystemCall) -> Answer | None:
+    def _emulate_clock_read(self, call: SystemCall) -> SyscallResult | None:
         first, second, *_ = call.arguments
         clock = first & 0xFFFF_FFFF if call.name == "clock_gettime" else time.CLOCK_REALTIME
         if (reading := self.read(clock)) is None:
             return None
-        seconds, nanoseconds = divmod(reading.shown, SECOND)
+        seconds, nanoseconds = divmod(reading.node_ns, SECOND)
         results = {
             "clock_gettime": {second: TIMESPEC.pack(seconds, nanoseconds)},
             "gettimeofday": {first: TIMESPEC.pack(seconds, nanoseconds // 1000), second: bytes(8)},
@@ -137,35 +137,35 @@ class LeasedTime:
                 if address:
                     call.write(address, result)
         except OSError:
-            return Answer(errno.EFAULT)
-        return Answer(value=seconds if call.name == "time" else 0)
+            return SyscallResult(errno.EFAULT)
+        return SyscallResult(value=seconds if call.name == "time" else 0)
 
-    def _grant(self) -> tuple[TimeLease, int]:
+    def _grant_lease(self) -> tuple[TimeLease, int]:
         """Return the present lease and the true time; note that the node reads its clock."""
         with self._lock:
-            now = monotonic_ns()
-            if now >= (old := self._lease).until:
-                setting = self._deviation.at(now)
+            now_ns = monotonic_ns()
+            if now_ns >= (old := self._lease).until_ns:
+                state = self._deviation.at(now_ns)
                 self._lease = TimeLease(
-                    until=min(now + LEASE_NS, setting.until or now + LEASE_NS),
-                    since=now,
-                    error=setting.gained_ns,
-                    ppm=setting.ppm,
-                    floor=old.shown(old.until),  # Against errors of rounding.
-                    wall=setting.wall_ns,
+                    until_ns=min(now_ns + LEASE_NS, state.until_ns or now_ns + LEASE_NS),
+                    since_ns=now_ns,
+                    error_ns=state.gained_ns,
+                    ppm=state.ppm,
+                    floor_ns=old.node_time_ns(old.until_ns),  # Against errors of rounding.
+                    wall_ns=state.wall_ns,
                 )
-                setting.note_reading()
-            return self._lease, now
+                state.record_reading()
+            return self._lease, now_ns
 
 
-def vdso_obstacle() -> str | None:
+def vdso_unsupported_reason() -> str | None:
     """Try whether the vDSO can be patched on this machine; if not, return the reason."""
     if (machine := os.uname().machine) != "x86_64":
         return f"Hearsay can make clocks wrong only on x86-64, not on {machine}"
     try:
-        at = _plan_patch(CLOCKS)[0].at + _own_vdso().start
+        offset = _plan_own_patch(CLOCKS)[0].offset + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
-            os.pwrite(memory.fileno(), os.pread(memory.fileno(), 1, at), at)
+            os.pwrite(memory.fileno(), os.pread(memory.fileno(), 1, offset), offset)
     except UnknownLayout as error:
         return f"this kernel's vDSO {error}"
     except OSError as error:
@@ -173,32 +173,32 @@ def vdso_obstacle() -> str | None:
             f"this kernel lets nobody write to the vDSO ({error.strerror}); it may need the boot"
             " option proc_mem.force_override=always"
         )
-    return probe.obstacle()
+    return probe.unsupported_reason()
 
 
-def _apply(patch: Sequence[Edit], call: SystemCall) -> None:
+def _apply_patch(patch: Sequence[Edit], call: SystemCall) -> None:
     """Put the stub into the calling process, unless it has one."""
-    if not (vdso := _vdso_in(call.describe("maps"))):
+    if not (vdso := _find_vdso(call.read_proc("maps"))):
         return  # The program has removed it, or the process was killed meanwhile.
-    if call.read(vdso.start + patch[0].at, len(STUB)) != STUB:
-        for at, data in patch:
-            call.write(vdso.start + at, data)
+    if call.read(vdso.start + patch[0].offset, len(STUB)) != STUB:
+        for offset, data in patch:
+            call.write(vdso.start + offset, data)
 
 
-def _plan_patch(origins: Sequence[int]) -> tuple[Edit, ...]:
+def _plan_own_patch(origins_ns: Sequence[int]) -> tuple[Edit, ...]:
     """Plan the patch on our own vDSO: all 64-bit processes have the same."""
     vdso = _own_vdso()
     with Path("/proc/self/mem").open("rb", buffering=0) as memory:
-        return plan_patch(os.pread(memory.fileno(), len(vdso), vdso.start), origins)
+        return plan_patch(os.pread(memory.fileno(), len(vdso), vdso.start), origins_ns)
 
 
 def _own_vdso() -> range:
-    if not (vdso := _vdso_in(os.fsdecode(Path("/proc/self/maps").read_bytes()))):
+    if not (vdso := _find_vdso(os.fsdecode(Path("/proc/self/maps").read_bytes()))):
         raise UnknownLayout("is switched off; remove the boot option vdso=0")
     return vdso
 
 
-def _vdso_in(maps: str) -> range:
+def _find_vdso(maps: str) -> range:
     """Return the addresses of the vDSO, given the text of /proc/PID/maps."""
     for line in maps.splitlines():
         if line.endswith(" [vdso]"):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.names import PPM
 from hearsay.nemesis.supervisor.executable import sections, segments, string_at
-from hearsay.system_under_test.processes.linux import TRUE_TIME
+from hearsay.system_under_test.processes.linux import TRUE_TIME_MAGIC
 
 # Plan the changes to a vDSO that make a process read its clocks from a lease (x86-64).
 #
@@ -33,14 +33,14 @@ STUB: Final = bytes.fromhex(
     "31d2b900ca9a3b48f7f1c3cccccccccc"
 )
 """The machine code of ``vdso.s``."""
-ASK: Final = TRUE_TIME
-"""The stub calls ``arch_prctl(ASK, address of its lease)`` when its lease has run out."""
+REQUEST_LEASE: Final = TRUE_TIME_MAGIC
+"""The stub calls ``arch_prctl(REQUEST_LEASE, address of its lease)`` when its lease has run out."""
 CLOCKS: Final = range(12)
 """The numbers of the kernel's clocks, from CLOCK_REALTIME to CLOCK_TAI."""
 WALL_CLOCKS: Final = frozenset({0, 5, 8, 11})
-STEADY_CLOCKS: Final = frozenset({1, 4, 6, 7, 9})
+MONOTONIC_CLOCKS: Final = frozenset({1, 4, 6, 7, 9})
 
-_ENTRIES: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
+_ENTRY_OFFSETS: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
 """Where each function begins in the stub."""
 _ENDBR64: Final = bytes.fromhex("f30f1efa")
 _PADDING: Final = tuple(map(bytes.fromhex, ("90", "cc", "0f1f", "6690", "660f1f", "662e", "6666")))
@@ -51,27 +51,27 @@ _SYMBOL: Final = struct.Struct("<I4xQQ")
 
 
 class TimeLease(NamedTuple):
-    """What the clocks show from ``since`` to ``until``, in nanoseconds of true monotonic time.
+    """What the clocks show from ``since_ns`` to ``until_ns``, in nanoseconds of true monotonic time.
 
     At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
-    Monotonic clocks show at least ``floor``, plus their origin.  Wall clocks add ``wall``.
+    Monotonic clocks show at least ``floor_ns``, plus their origin.  Wall clocks add ``wall_ns``.
     """
 
-    until: int
-    since: int
-    error: int
+    until_ns: int
+    since_ns: int
+    error_ns: int
     ppm: int
-    floor: int
-    wall: int
+    floor_ns: int
+    wall_ns: int
 
     def pack(self) -> bytes:
         return struct.pack("<6q", *self)
 
-    def shown(self, now: int, *, is_wall: bool = False) -> int:
-        """Compute what the stub shows at the true time ``now``, without the clock's origin."""
-        gained = abs((now - self.since) * self.ppm) // PPM  # The stub rounds towards zero.
-        time = now + self.error + (gained if self.ppm > 0 else -gained)
-        return time + self.wall if is_wall else max(time, self.floor)
+    def node_time_ns(self, now_ns: int, *, is_wall: bool = False) -> int:
+        """Compute what the stub shows at the true time ``now_ns``, without the clock's origin."""
+        gained_ns = abs((now_ns - self.since_ns) * self.ppm) // PPM  # The stub rounds towards zero.
+        time_ns = now_ns + self.error_ns + (gained_ns if self.ppm > 0 else -gained_ns)
+        return time_ns + self.wall_ns if is_wall else max(time_ns, self.floor_ns)
 
 
 NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0, 0)
@@ -80,7 +80,7 @@ NO_LEASE: Final = TimeLease(0, 0, 0, 0, 0, 0)
 class Edit(NamedTuple):
     """Bytes to be written at an offset in the vDSO."""
 
-    at: int
+    offset: int
     data: bytes
 
 
@@ -88,22 +88,22 @@ class UnknownLayout(Exception):
     """A vDSO cannot be patched; the message says what it lacks."""
 
 
-def plan_patch(image: bytes, origins: Sequence[int]) -> tuple[Edit, ...]:
+def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
     """Return the edits for the vDSO ``image``: the stub with its data, and then the jumps to it.
 
-    ``origins`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
+    ``origins_ns`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
     clock.
 
     Raises:
         UnknownLayout: A function is missing, or there is no room.
     """
-    stub = STUB + NO_LEASE.pack() + struct.pack(f"<{len(CLOCKS)}q", *origins)
-    at = (len(image) - len(stub)) & ~15
-    if at < max(segment.end for segment in segments(image)):
+    stub = STUB + NO_LEASE.pack() + struct.pack(f"<{len(CLOCKS)}q", *origins_ns)
+    offset = (len(image) - len(stub)) & ~15
+    if offset < max(segment.end for segment in segments(image)):
         raise UnknownLayout(f"has no room for {len(stub)} more bytes")
-    edits = [Edit(at, stub)]
-    for function, entry in _ENTRIES.items():
-        start, size = _find(image, function)
+    edits = [Edit(offset, stub)]
+    for function, entry in _ENTRY_OFFSETS.items():
+        start, size = _find_symbol(image, function)
         end = start + size
         if image.startswith(_ENDBR64, start):  # An indirect call must land on this instruction.
             start += len(_ENDBR64)
@@ -111,16 +111,16 @@ def plan_patch(image: bytes, origins: Sequence[int]) -> tuple[Edit, ...]:
         # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
         if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
             raise UnknownLayout(f"has no room for a jump in {function}")
-        edits.append(Edit(start, _JUMP.pack(0xE9, at + entry - after)))
+        edits.append(Edit(start, _JUMP.pack(0xE9, offset + entry - after)))
     return tuple(edits)
 
 
-def _find(image: bytes, function: str) -> tuple[int, int]:
+def _find_symbol(image: bytes, function: str) -> tuple[int, int]:
     """Return the offset and the size of a function's code."""
-    named = sections(image)
-    if (symbols := named.get(b".dynsym")) and (names := named.get(b".dynstr")):
-        for at in range(symbols.start, symbols.end, _SYMBOL.size):
-            name, start, size = _SYMBOL.unpack_from(image, at)
+    by_name = sections(image)
+    if (symbols := by_name.get(b".dynsym")) and (names := by_name.get(b".dynstr")):
+        for offset in range(symbols.start, symbols.end, _SYMBOL.size):
+            name, start, size = _SYMBOL.unpack_from(image, offset)
             if string_at(image, names.start + name) == f"__vdso_{function}".encode():
                 if start + size > len(image):
                     raise UnknownLayout("is not linked to address 0")

@@ -40,7 +40,7 @@ class Overwrite:
             file.write(content)
 
 
-class Originals:
+class Backup:
     """What one node's files held before they were damaged.
 
     Bytes that were overwritten can be put back at any time, and nothing that the node has written
@@ -51,69 +51,71 @@ class Originals:
         is_damaged: False if the files hold no damage, and nothing that was made from it.
     """
 
-    def __init__(self, directory: Path, foreign: Collection[str]) -> None:
-        """``foreign`` names the entries of ``directory`` that are Hearsay's, and stay in place."""
+    def __init__(self, directory: Path, excluded: Collection[str]) -> None:
+        """``excluded`` names the entries of ``directory`` that are Hearsay's, and stay in place."""
         self.is_damaged = False
         self._directory = directory
-        self._foreign = foreign
+        self._excluded = excluded
         self._copy = directory.with_name(f"{directory.name}.undamaged")
         self._patches: list[Overwrite] = []
-        self._has_lost = False
-        self._is_scarred = False
+        self._has_lost_data = False
+        self._is_irreversible = False
         """True if the files will never be as they would have been without damage."""
 
     def patch(self, patch: Overwrite) -> None:
-        self._keep_directory()
+        self._copy_directory()
         patch.apply()
         self._patches.append(patch)
 
-    def expect_loss(self) -> None:
+    def prepare_for_loss(self) -> None:
         """Prepare for damage that takes data away; the node must be down."""
-        self._keep_directory()
-        self._has_lost = self._is_scarred = True
+        self._copy_directory()
+        self._has_lost_data = self._is_irreversible = True
 
-    def _keep_directory(self) -> None:
+    def _copy_directory(self) -> None:
         self.is_damaged = True
         if self._copy.exists():
             return
         # Unlike shutil, cp keeps owners, holes, hard links and sockets.
         command = ("cp", "-a", str(self._directory), str(self._copy))
-        done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
-        if done.returncode:
-            raise EnvironmentFailure(f"cannot copy {self._directory}: {done.stderr.strip()}")
+        result = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
+        if result.returncode:
+            raise EnvironmentFailure(f"cannot copy {self._directory}: {result.stderr.strip()}")
 
     def empty_directory(self) -> None:
         """Delete all that the node has in its directory, but nothing behind a link or a mount."""
-        mounts.empty(self._directory, but=[self._directory / name for name in self._foreign])
+        mounts.clear_directory(
+            self._directory, keep=[self._directory / name for name in self._excluded]
+        )
 
-    def accept(self) -> None:
+    def accept_damage(self) -> None:
         """Note that the node runs with the damage, which may spread from now on."""
-        self._is_scarred = True
+        self._is_irreversible = True
         self._drop_copy()
 
-    def mend(self) -> bool:
+    def repair(self) -> bool:
         """Undo as much damage as is possible while the node is down; return whether any was."""
         reverted = self._revert()
-        self._is_scarred |= not all(reverted)
-        if needs_copy := self._copy.exists() and (self._has_lost or not all(reverted)):
+        self._is_irreversible |= not all(reverted)
+        if needs_copy := self._copy.exists() and (self._has_lost_data or not all(reverted)):
             self.empty_directory()
             mounts.move_into(self._directory, self._copy)
             self._revert()  # Some patches may be older than the copy.
         self._drop_copy()
         self._patches.clear()
-        self.is_damaged = self._is_scarred
+        self.is_damaged = self._is_irreversible
         return needs_copy or any(reverted)
 
     def _revert(self) -> list[bool]:
-        own = own_files(self._directory)
+        own = unshared_files(self._directory)
         return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
 
     def _drop_copy(self) -> None:
-        self._has_lost = False
-        mounts.remove(self._copy)
+        self._has_lost_data = False
+        mounts.remove_tree(self._copy)
 
 
-def own_files(directory: Path) -> set[Path]:
+def unshared_files(directory: Path) -> set[Path]:
     """Return the regular files below ``directory`` that have no other name, and are not mounted."""
     found = mounts.walk(directory).items()
-    return {path for path, it in found if stat.S_ISREG(it.st_mode) and it.st_nlink == 1}
+    return {path for path, status in found if stat.S_ISREG(status.st_mode) and status.st_nlink == 1}

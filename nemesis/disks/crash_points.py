@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.globs import anywhere, matches
-from hearsay.base.tasks import in_background
+from hearsay.base.globs import matches, recursive_glob
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.quantities import format_count
-from hearsay.nemesis.conditions import Moment
-from hearsay.nemesis.disks.damage import name_in
-from hearsay.nemesis.disks.power.torn_writes import SECTOR
+from hearsay.nemesis.conditions import CrashMoment
+from hearsay.nemesis.disks.damage import relative_name
+from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
@@ -28,33 +28,35 @@ from hearsay.system_under_test.processes import tree
 
 LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""
-TEAR_MAX_S: Final = 1.5
+TEAR_TIMEOUT_S: Final = 1.5
 """How long to wait for a write to tear."""
-RETURN_MAX_S: Final = 10.0
+RETURN_TIMEOUT_S: Final = 10.0
 """How long to wait for the call after which a node is to crash; its disk may be slow."""
 
-_CALLS: Final[Mapping[Moment, Collection[str]]] = {
-    Moment.ANY: (*WRITES, *SYNCS, *RENAMES),
-    **dict.fromkeys((Moment.BEFORE_WRITE, Moment.AFTER_WRITE), WRITES),
-    **dict.fromkeys((Moment.BEFORE_SYNC, Moment.AFTER_SYNC), SYNCS),
-    **dict.fromkeys((Moment.BEFORE_RENAME, Moment.AFTER_RENAME), RENAMES),
+_SYSCALLS: Final[Mapping[CrashMoment, Collection[str]]] = {
+    CrashMoment.ANY: (*WRITES, *SYNCS, *RENAMES),
+    **dict.fromkeys((CrashMoment.BEFORE_WRITE, CrashMoment.AFTER_WRITE), WRITES),
+    **dict.fromkeys((CrashMoment.BEFORE_SYNC, CrashMoment.AFTER_SYNC), SYNCS),
+    **dict.fromkeys((CrashMoment.BEFORE_RENAME, CrashMoment.AFTER_RENAME), RENAMES),
 }
-_AFTER: Final = frozenset({Moment.AFTER_WRITE, Moment.AFTER_SYNC, Moment.AFTER_RENAME})
+_AFTER: Final = frozenset(
+    {CrashMoment.AFTER_WRITE, CrashMoment.AFTER_SYNC, CrashMoment.AFTER_RENAME}
+)
 
 
 @dataclass(slots=True)
-class _Point:
+class _CrashPoint:
     """A crash at call no. ``count``, of which the node has made ``seen``.
 
-    ``reached`` gets the call and a description of it, or ``None`` if it never came. With ``tears``,
+    ``reached`` gets the call and a description of it, or ``None`` if it never came. With ``tear_rng``,
     only the writes count that a crash can cut short, and that chooses where.
     """
 
-    moment: Moment
+    moment: CrashMoment
     count: int
     globs: Sequence[str]
     reached: asyncio.Future[tuple[SystemCall, str] | None]
-    tears: random.Random | None
+    tear_rng: random.Random | None
     seen: int = 0
 
 
@@ -65,7 +67,7 @@ class CrashPoints:
         self,
         directory: Path,
         files: Sequence[str],
-        planned: Collection[Moment],
+        planned: Collection[CrashMoment],
         kill: Callable[[], Awaitable[None]],
     ) -> None:
         """Trap the calls that the ``planned`` moments need.
@@ -76,33 +78,33 @@ class CrashPoints:
             planned: The moments that may be armed.
             kill: Ends the node.
         """
-        self.traps: Final = traps_of(name for moment in planned for name in _CALLS[moment])
+        self.traps: Final = traps_of(name for moment in planned for name in _SYSCALLS[moment])
         self._directory = directory
         self._files = files
         self._kill = kill
-        self._point: _Point | None = None
+        self._point: _CrashPoint | None = None
         self._lock = threading.Lock()
-        self._crash: asyncio.Task[None] | None = None
-        self._did = Evidence()
+        self._crash_task: asyncio.Task[None] | None = None
+        self._evidence = Evidence()
 
     async def arm(
-        self, moment: Moment, count: int, glob: str, tears: random.Random | None = None
+        self, moment: CrashMoment, count: int, glob: str, tear_rng: random.Random | None = None
     ) -> None:
         """Crash at the ``count``-th such call from now on.
 
         A ``glob`` without a slash matches in any directory.
         """
         await self.disarm()
-        globs = (anywhere(glob),) if glob else self._files
+        globs = (recursive_glob(glob),) if glob else self._files
         reached = asyncio.get_running_loop().create_future()
-        self._point = _Point(moment, count, globs, reached, tears)
-        self._crash = in_background(self._crash_at(self._point))
+        self._point = _CrashPoint(moment, count, globs, reached, tear_rng)
+        self._crash_task = spawn(self._crash_at(self._point))
 
     async def tear(self, rng: random.Random) -> Evidence:
         """Crash in the next write that a crash can cut short, if that comes soon."""
-        await self.arm(Moment.BEFORE_WRITE, 1, "", rng)
-        assert self._crash is not None
-        await asyncio.wait([self._crash], timeout=TEAR_MAX_S)
+        await self.arm(CrashMoment.BEFORE_WRITE, 1, "", rng)
+        assert self._crash_task is not None
+        await asyncio.wait([self._crash_task], timeout=TEAR_TIMEOUT_S)
         return await self.report()
 
     async def disarm(self) -> None:
@@ -111,27 +113,27 @@ class CrashPoints:
             if (point := self._point) is not None and point.seen < point.count:
                 self._point = None
                 point.reached.set_result(None)
-        if self._crash is not None:
-            await asyncio.wait([self._crash])
+        if self._crash_task is not None:
+            await asyncio.wait([self._crash_task])
 
     async def report(self) -> Evidence:
         """Disarm, and say once where the node has crashed, or how far it was from that."""
         await self.disarm()
-        did = self._did
-        self._did = Evidence()
-        return did
+        evidence = self._evidence
+        self._evidence = Evidence()
+        return evidence
 
     def handle(self, call: SystemCall) -> Decision:
         if (point := self._point) is None:
             return None
-        names = [name for path in call.paths if (name := name_in(self._directory, path))]
+        names = [name for path in call.paths if (name := relative_name(self._directory, path))]
         with self._lock:
             if point is not self._point or not names:
                 return None
-            if point.seen < point.count and self._counts(point, call, names):
+            if point.seen < point.count and self._matches(point, call, names):
                 point.seen += 1
                 if point.seen == point.count:
-                    call.stops = point.moment in _AFTER
+                    call.stop_on_return = point.moment in _AFTER
                     found = call, f"{call.name} of {' to '.join(names)}"
                     point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
             # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
@@ -139,52 +141,54 @@ class CrashPoints:
             return Hold(math.inf) if is_due else None
 
     @staticmethod
-    def _counts(point: _Point, call: SystemCall, names: Sequence[str]) -> bool:
+    def _matches(point: _CrashPoint, call: SystemCall, names: Sequence[str]) -> bool:
         return (
-            call.name in _CALLS[point.moment]
+            call.name in _SYSCALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)
-            and not call.is_about_special_file
-            and (point.tears is None or bool(_cuts(call)[1]))
+            and not call.is_on_special_file
+            and (point.tear_rng is None or bool(_tear_offsets(call)[1]))
         )
 
-    async def _crash_at(self, point: _Point) -> None:
+    async def _crash_at(self, point: _CrashPoint) -> None:
         if (reached := await point.reached) is None:
-            what = "such calls" if point.tears is None else "writes that a crash can cut short"
+            what = "such calls" if point.tear_rng is None else "writes that a crash can cut short"
             calls = f"{what} of {self._directory.name} on {', '.join(point.globs)}"
-            self._did = Evidence(f"{calls}: {point.seen:,}", effect=False)
+            self._evidence = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
         call, what = reached
         if point.moment in _AFTER:
             when = "after"
-            over = loop_deadline(RETURN_MAX_S)
-            while not tree.is_stopped(call.thread) and not over():
-                await pause(tree.LOOK_AGAIN_S)
+            expired = loop_deadline(RETURN_TIMEOUT_S)
+            while not tree.is_stopped(call.tid) and not expired():
+                await pause(tree.POLL_INTERVAL_S)
         else:
             await pause(LINGER_S)
-            written = 0 if point.tears is None else _write_a_part(call, point.tears)
+            written = 0 if point.tear_rng is None else _write_prefix(call, point.tear_rng)
             when = f"after {format_count(written, 'byte')} of a" if written else "before"
         await self._kill()
         self._point = None
-        self._did = Evidence(f"{self._directory.name} crashed {when} {what}", effect=True)
+        self._evidence = Evidence(f"{self._directory.name} crashed {when} {what}", effect=True)
 
 
-def _cuts(call: SystemCall) -> tuple[int, range]:
+def _tear_offsets(call: SystemCall) -> tuple[int, range]:
     """Return where a write begins, and the offsets at which a crash can end it early.
 
     A disk overwrites whole sectors, but a file that grows can end anywhere.
     """
-    if (status := call.status()) is None:
+    if (status := call.fstat()) is None:
         return 0, range(0)
-    start, length, place, _ = call.span(status.st_size)
-    step = 1 if start >= status.st_size else SECTOR
-    return start, range(start - start % step + step, start + length * (place != "unknown"), step)
+    start, length, whence, _ = call.write_span(status.st_size)
+    step = 1 if start >= status.st_size else SECTOR_BYTES
+    return start, range(start - start % step + step, start + length * (whence != "unknown"), step)
 
 
-def _write_a_part(call: SystemCall, rng: random.Random) -> int:
+def _write_prefix(call: SystemCall, rng: random.Random) -> int:
     """Do the beginning of a write that is being held; return the number of bytes written."""
     with suppress(OSError):  # The node has died meanwhile.
-        start, cuts = _cuts(call)  # Only now: writes that were under way may have moved it.
-        if cuts:
+        start, offsets = _tear_offsets(
+            call
+        )  # Only now: writes that were under way may have moved it.
+        if offsets:
             with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
-                return os.pwrite(file.fileno(), call.data()[: rng.choice(cuts) - start], start)
+                return os.pwrite(file.fileno(), call.data()[: rng.choice(offsets) - start], start)
     return 0

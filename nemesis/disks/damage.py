@@ -16,26 +16,26 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.globs import anywhere, matches
-from hearsay.nemesis.disks.backup import Originals, Overwrite, own_files
+from hearsay.base.globs import matches, recursive_glob
+from hearsay.nemesis.disks.backup import Backup, Overwrite, unshared_files
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.node import RECORDS
+from hearsay.system_under_test.node import HARNESS_FILES
 
-BLOCK: Final = 1 << 12
+BLOCK_BYTES: Final = 1 << 12
 """The bytes in a block of a disk."""
-CHUNK: Final = 1 << 16
+CHUNK_BYTES: Final = 1 << 16
 """The bytes that are read at a time."""
-SPARED: Final = 1 << 14
+PROTECTED_TAIL_BYTES: Final = 1 << 14
 """Nothing is overwritten in this many bytes at the end of a file: it could pass for a torn write.
 
 A file that has grown little is spared less: if the run added 1,000 bytes, about the last 500.
 """
-CONTEXT: Final = 16
+CONTEXT_BYTES: Final = 16
 """A flipped bit is known again by this many bytes around it."""
-NAMED_MAX: Final = 3
+LISTED_FILES_MAX: Final = 3
 
 
-class NamedFiles:
+class DataFiles:
     """The files of one node that hold its durable data."""
 
     def __init__(
@@ -48,48 +48,48 @@ class NamedFiles:
         self._last_write = last_write
         self._directory = directory.resolve()
         self.patterns: Final = tuple(patterns)
-        self._before: dict[Path, int] = {}
-        self._modified: dict[Path, int] = {}
-        self.originals: Final = Originals(self._directory, RECORDS)
+        self._initial_sizes: dict[Path, int] = {}
+        self._initial_mtimes_ns: dict[Path, int] = {}
+        self.backup: Final = Backup(self._directory, HARNESS_FILES)
 
-    def begin(self) -> None:
+    def record_baseline(self) -> None:
         """Record each file's data size, to recognize new data later; call before clients start."""
         for path in self.find():
             with suppress(FileNotFoundError):
-                self._modified[path] = path.stat().st_mtime_ns
-                self._before[path] = content_size(path)
+                self._initial_mtimes_ns[path] = path.stat().st_mtime_ns
+                self._initial_sizes[path] = content_size(path)
 
     def flip_bit(self, rng: random.Random, glob: str = "") -> Evidence:
         """Flip one bit of a byte that holds data."""
-        if (aim := self._aim(rng, glob)) is None:
-            return self._nothing(glob)
-        (path, offset, _), bit = aim, rng.randrange(8)
-        start = max(0, offset - CONTEXT)
+        if (target := self._choose_byte(rng, glob)) is None:
+            return self._no_effect(glob)
+        (path, offset, _), bit = target, rng.randrange(8)
+        start = max(0, offset - CONTEXT_BYTES)
         damaged = bytearray(original := _read(path, start, offset + 1))
         damaged[-1] ^= 1 << bit
-        self.originals.patch(Overwrite(path, start, original, bytes(damaged)))
+        self.backup.patch(Overwrite(path, start, original, bytes(damaged)))
         return Evidence(f"flipped bit {bit} of byte {offset:,} of {self._describe(path)}", True)
 
     def zero_block(self, rng: random.Random, glob: str = "") -> Evidence:
         """Overwrite a block that holds data with zeros."""
-        if (aim := self._aim(rng, glob)) is None:
-            return self._nothing(glob)
-        path, offset, stop = aim
-        start = offset - offset % BLOCK
-        original = _read(path, start, min(start + BLOCK, stop))
-        self.originals.patch(Overwrite(path, start, original, bytes(len(original))))
+        if (target := self._choose_byte(rng, glob)) is None:
+            return self._no_effect(glob)
+        path, offset, stop = target
+        start = offset - offset % BLOCK_BYTES
+        original = _read(path, start, min(start + BLOCK_BYTES, stop))
+        self.backup.patch(Overwrite(path, start, original, bytes(len(original))))
         where = f"from byte {start:,} of {self._describe(path)}"
         return Evidence(f"zeroed {len(original):,} bytes {where}", True)
 
     def truncate(self, rng: random.Random, glob: str = "") -> Evidence:
         """Cut a file off within the data that the node has written last."""
-        if not (written := self._written(glob)):
-            return self._nothing(glob)
+        if not (written := self._written_ranges(glob)):
+            return self._no_effect(glob)
         path = rng.choice(list(written))
         span = written[path]
         file = self._describe(path)
-        offset = rng.choice(span[-SPARED:])
-        self.originals.expect_loss()
+        offset = rng.choice(span[-PROTECTED_TAIL_BYTES:])
+        self.backup.prepare_for_loss()
         os.truncate(path, offset)
         lost = f"{span.stop - offset:,} bytes of data"
         return Evidence(f"cut off {lost} from byte {offset:,} of {file}", True)
@@ -104,22 +104,30 @@ class NamedFiles:
 
     def restore(self, copies: Mapping[Path, Path], glob: str = "") -> Evidence:
         """Put back those of ``copies`` whose files have changed since."""
-        said = []
+        descriptions = []
         for path in filter(copies.__contains__, self.find(glob)):
             if (offset := _first_difference(path, copies[path])) is not None:
-                said.append(f"{self._describe(path)}, which differs from byte {offset:,} on")
-                self.originals.expect_loss()
+                descriptions.append(
+                    f"{self._describe(path)}, which differs from byte {offset:,} on"
+                )
+                self.backup.prepare_for_loss()
                 shutil.copyfile(copies[path], path)
-        if not said:
-            return self._nothing(glob)
-        more = f"; and of {len(said) - NAMED_MAX:,} more files" if len(said) > NAMED_MAX else ""
-        return Evidence(f"put back an older copy of {'; of '.join(said[:NAMED_MAX])}{more}", True)
+        if not descriptions:
+            return self._no_effect(glob)
+        more = (
+            f"; and of {len(descriptions) - LISTED_FILES_MAX:,} more files"
+            if len(descriptions) > LISTED_FILES_MAX
+            else ""
+        )
+        return Evidence(
+            f"put back an older copy of {'; of '.join(descriptions[:LISTED_FILES_MAX])}{more}", True
+        )
 
     def wipe(self) -> Evidence:
         """Delete everything in the node's directory but its output."""
-        sizes = [_size(path) for path in NamedFiles(self._directory, ("**/*",)).find()]
-        self.originals.expect_loss()
-        self.originals.empty_directory()
+        sizes = [_size(path) for path in DataFiles(self._directory, ("**/*",)).find()]
+        self.backup.prepare_for_loss()
+        self.backup.empty_directory()
         return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
 
     def find(self, glob: str = "") -> list[Path]:
@@ -128,17 +136,17 @@ class NamedFiles:
         The node's output is left out, and so is a file that is reached through a link or a mount,
         since it may be somebody else's.
         """
-        patterns = (anywhere(glob),) if glob else self.patterns
+        patterns = (recursive_glob(glob),) if glob else self.patterns
         # ``Path.glob`` fails if the node removes a directory meanwhile.
         return sorted(
             path
-            for path in own_files(self._directory)
-            if (name := name_in(self._directory, str(path)))
+            for path in unshared_files(self._directory)
+            if (name := relative_name(self._directory, str(path)))
             and any(matches(name, each) for each in patterns)
             and _size(path)
         )
 
-    def _written(self, glob: str) -> dict[Path, range]:
+    def _written_ranges(self, glob: str) -> dict[Path, range]:
         """Return the offsets of the data in the files that the node has written during the run.
 
         Of a file that has grown, these are the new data; zeros at the end are preallocated space.
@@ -147,37 +155,40 @@ class NamedFiles:
         written: dict[Path, range] = {}
         idle: dict[Path, range] = {}
         for path in self.find(glob):
-            start = self._before.get(path, 0)
+            start = self._initial_sizes.get(path, 0)
             end = content_size(path)
             if end:
                 with suppress(FileNotFoundError):
-                    is_idle = start == end and path.stat().st_mtime_ns == self._modified.get(path)
+                    is_idle = (
+                        start == end
+                        and path.stat().st_mtime_ns == self._initial_mtimes_ns.get(path)
+                    )
                     (idle if is_idle else written)[path] = range(start if start < end else 0, end)
         return written or (idle if glob else {})
 
-    def _aim(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:
+    def _choose_byte(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:
         """Choose a byte other than zero; return its file, its offset, and where damage must end.
 
         Near the end of the data, damage would look like an unfinished write, which a node may
         rightly cut off.
         """
-        written = self._written(glob)
+        written = self._written_ranges(glob)
         for path in rng.sample(list(written), len(written)):
             span = written[path]
             if self._last_write is None:
-                span = span[: -min(SPARED, len(span) // 2 + 1)]
+                span = span[: -min(PROTECTED_TAIL_BYTES, len(span) // 2 + 1)]
             else:
                 span = range(min(span.stop, self._last_write(path)))
             if span:
                 for start in (rng.choice(span), span.start):
-                    if (offset := _first_data(path, start, span.stop)) is not None:
+                    if (offset := _first_nonzero_offset(path, start, span.stop)) is not None:
                         return path, offset, span.stop
         return None
 
     def _describe(self, path: Path) -> str:
         return f"{path.relative_to(self._directory)} ({_size(path):,} bytes)"
 
-    def _nothing(self, glob: str = "") -> Evidence:
+    def _no_effect(self, glob: str = "") -> Evidence:
         patterns = " or ".join(map(repr, (glob,) if glob else self.patterns))
         return Evidence(
             f"damaged nothing: the node has not written to any file in {self._directory} that"
@@ -186,25 +197,25 @@ class NamedFiles:
         )
 
 
-def name_in(directory: Path, path: str) -> str | None:
+def relative_name(directory: Path, path: str) -> str | None:
     """Return ``path`` relative to a node's ``directory``, or "." for the directory itself.
 
-    Return ``None`` for a path outside it, and for the ``RECORDS``, which are Hearsay's.
+    Return ``None`` for a path outside it, and for the ``HARNESS_FILES``, which are Hearsay's.
     """
     prefix = f"{directory}/"
     if not f"{path}/".startswith(prefix):
         return None
     name = path[len(prefix) :] or "."
-    return None if name in RECORDS else name
+    return None if name in HARNESS_FILES else name
 
 
 def _size(path: Path) -> int:
     """Return the size of a file; 0 if it is not a regular file, or the node has removed it."""
     try:
-        known = path.stat()
+        status = path.stat()
     except FileNotFoundError:
         return 0
-    return known.st_size if stat.S_ISREG(known.st_mode) else 0
+    return status.st_size if stat.S_ISREG(status.st_mode) else 0
 
 
 def content_size(path: Path) -> int:
@@ -212,7 +223,7 @@ def content_size(path: Path) -> int:
     with suppress(FileNotFoundError), path.open("rb") as file:
         end = file.seek(0, 2)
         while end:
-            start = max(0, end - CHUNK)
+            start = max(0, end - CHUNK_BYTES)
             file.seek(start)
             if content := file.read(end - start).rstrip(b"\0"):
                 return start + len(content)
@@ -226,10 +237,10 @@ def _read(path: Path, start: int, stop: int) -> bytes:
         return file.read(stop - start)
 
 
-def _first_data(path: Path, start: int, stop: int) -> int | None:
+def _first_nonzero_offset(path: Path, start: int, stop: int) -> int | None:
     """Return the first offset from ``start`` to ``stop`` whose byte is not zero, if any."""
-    for at in range(start, stop, CHUNK):
-        chunk = _read(path, at, min(at + CHUNK, stop))
+    for at in range(start, stop, CHUNK_BYTES):
+        chunk = _read(path, at, min(at + CHUNK_BYTES, stop))
         if data := chunk.lstrip(b"\0"):
             return at + len(chunk) - len(data)
     return None
@@ -238,7 +249,7 @@ def _first_data(path: Path, start: int, stop: int) -> int | None:
 def _first_difference(path: Path, other: Path) -> int | None:
     """Return the first offset at which two files differ; ``None`` if they are equal."""
     with path.open("rb") as one, other.open("rb") as two:
-        while (ours := one.read(CHUNK)) == (theirs := two.read(CHUNK)):
+        while (ours := one.read(CHUNK_BYTES)) == (theirs := two.read(CHUNK_BYTES)):
             if not ours:
                 return None
         same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])

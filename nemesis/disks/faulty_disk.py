@@ -14,42 +14,42 @@ from typing import Final, assert_never
 
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
-from hearsay.nemesis.disks.damage import name_in
+from hearsay.nemesis.disks.damage import relative_name
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.system_under_test.nodes.logs import LoggedLine
 
-_GROWTH: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
+_GROWING_SYSCALLS: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
 _DELETIONS: Final = ("unlink", "unlinkat")
-_ENTRIES: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", *_DELETIONS)
-_TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
+_DIRECTORY_SYSCALLS: Final = ("creat", "mkdir", "mkdirat", "rmdir", "link", "linkat", *_DELETIONS)
+_WRITE_FLAGS: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _TRAPS: Final[Mapping[type, Collection[Trap]]] = {
-    Full: traps_of((*_GROWTH, *_DELETIONS)),
+    Full: traps_of((*_GROWING_SYSCALLS, *_DELETIONS)),
     SlowToSync: traps_of(SYNCS),
     FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
     ReadOnly: (
-        *traps_of((*_GROWTH, *RENAMES, *_ENTRIES)),
-        Trap("open").when(1, _TO_WRITE),
-        Trap("openat").when(2, _TO_WRITE),
+        *traps_of((*_GROWING_SYSCALLS, *RENAMES, *_DIRECTORY_SYSCALLS)),
+        Trap("open").when(1, _WRITE_FLAGS),
+        Trap("openat").when(2, _WRITE_FLAGS),
     ),
 }
 """The calls that each condition disturbs."""
-_NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in _TRAPS.items()}
+_TRAPPED_NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in _TRAPS.items()}
 
-_FREES: Final = 0x02 | 0x08
+_FALLOC_FREE_MODES: Final = 0x02 | 0x08
 """The modes of fallocate that give room back: FALLOC_FL_PUNCH_HOLE and FALLOC_FL_COLLAPSE_RANGE."""
-_SAMPLE: Final = 1 << 16
+_SAMPLE_BYTES: Final = 1 << 16
 
 
 @dataclass(slots=True)
-class _Active:
+class _ActiveCondition:
     """A condition that holds, the number of calls that it has disturbed, and the first of them."""
 
     condition: DiskCondition
     calls: int = 0
-    first: str = ""
+    first_call: str = ""
     free_bytes: int = 0
     """The room that the node has made on a full disk, and has not used yet."""
 
@@ -58,7 +58,7 @@ class FaultyDisk:
     """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
 
     Attributes:
-        failed_at: When the node last got an error or logged one, by ``monotonic_ns``, or when its
+        failed_at_ns: When the node last got an error or logged one, by ``monotonic_ns``, or when its
             disk was repaired after that. It may rightly die of the error until it has recovered;
             then this is ``None``.
     """
@@ -71,11 +71,11 @@ class FaultyDisk:
     ) -> None:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
-        self.failed_at: int | None = None
+        self.failed_at_ns: int | None = None
         self._errors: set[int] = set()
         self._on_failed_sync = on_failed_sync
         self._directory = directory
-        self._active: list[_Active] = []
+        self._active: list[_ActiveCondition] = []
         self._lock = threading.Lock()
 
     @property
@@ -84,7 +84,7 @@ class FaultyDisk:
 
     def impose(self, condition: DiskCondition) -> None:
         with self._lock:
-            self._active.append(_Active(condition))
+            self._active.append(_ActiveCondition(condition))
 
     def lift(self, condition: DiskCondition) -> Evidence:
         """Undo one ``impose``, if there was one; say which calls the condition disturbed."""
@@ -92,66 +92,70 @@ class FaultyDisk:
             return Evidence()
         with self._lock:
             lifted = self._active.pop(self.conditions.index(condition))
-            if self.failed_at is not None:
-                self.failed_at = monotonic_ns()
+            if self.failed_at_ns is not None:
+                self.failed_at_ns = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
-        first = f", first {lifted.first}" if lifted.calls else ""
+        first = f", first {lifted.first_call}" if lifted.calls else ""
         return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
 
-    def hear(self, line: LoggedLine) -> None:
+    def on_log_line(self, line: LoggedLine) -> None:
         """Note a line of a log: the node may tell of an error long after it has happened."""
         if line.node == self._directory.name:
             for error in tuple(self._errors):
                 if re.search(
                     rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text
                 ):
-                    self.failed_at = monotonic_ns()
+                    self.failed_at_ns = monotonic_ns()
 
     def forget_errors(self) -> None:
         """Note that the process that got the errors so far has ended."""
-        self.failed_at = None
+        self.failed_at_ns = None
         self._errors.clear()
 
     def has_recovered_by(self, time_ns: int) -> bool:
         """Return whether accepting a change that began at ``time_ns`` shows a recovery."""
-        return self.failed_at is not None and self.failed_at < time_ns and not self._active
+        return self.failed_at_ns is not None and self.failed_at_ns < time_ns and not self._active
 
     def handle(self, call: SystemCall) -> Decision:
         if not self._active:
             return None
         with self._lock:
-            concerned = [each for each in self._active if call.name in _NAMES[type(each.condition)]]
-            if not concerned or (name := self._file(call)) is None:
+            matching = [
+                each for each in self._active if call.name in _TRAPPED_NAMES[type(each.condition)]
+            ]
+            if not matching or (name := self._file_name(call)) is None:
                 return None
-            for each in concerned:
-                if error := _error(each, call):
-                    self.failed_at = monotonic_ns()
+            for each in matching:
+                if error := _injected_errno(each, call):
+                    self.failed_at_ns = monotonic_ns()
                     self._errors.add(error)
                     if isinstance(each.condition, FailingSync) and self._on_failed_sync:
                         self._on_failed_sync(call)
-                    _count(each, f"{call.name} of {name} ({errno.errorcode[error]})")
-                    return Answer(error)
+                    _record_hit(each, f"{call.name} of {name} ({errno.errorcode[error]})")
+                    return SyscallResult(error)
             latency_ns = 0
-            for each in concerned:
+            for each in matching:
                 if isinstance(each.condition, SlowToSync):
                     latency_ns += each.condition.latency_ns
-                    _count(each, f"{call.name} of {name}")
+                    _record_hit(each, f"{call.name} of {name}")
             return Hold(latency_ns / 1e9) if latency_ns else None
 
-    def _file(self, call: SystemCall) -> str | None:
+    def _file_name(self, call: SystemCall) -> str | None:
         """Return the name of the file or directory on this disk that ``call`` is about, if any."""
         if call.name == "sync":
             return "all files"
-        name = next(filter(None, (name_in(self._directory, path) for path in call.paths)), None)
-        return None if name is None or call.is_about_special_file else name
+        name = next(
+            filter(None, (relative_name(self._directory, path) for path in call.paths)), None
+        )
+        return None if name is None or call.is_on_special_file else name
 
 
-def _count(active: _Active, call: str) -> None:
+def _record_hit(active: _ActiveCondition, call: str) -> None:
     active.calls += 1
-    active.first = active.first or call
+    active.first_call = active.first_call or call
 
 
-def _error(active: _Active, call: SystemCall) -> int:
+def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
     """Return the errno with which a condition makes ``call`` fail, or 0; count the free bytes."""
     match active.condition:
         case Full(reclaims=reclaims) if call.name in _DELETIONS:
@@ -197,12 +201,12 @@ def _needed_bytes(call: SystemCall) -> int:
             return max(0, ctypes.c_long(call.arguments[1]).value - size)
         if call.name == "fallocate":
             _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
-            length *= not mode & _FREES
+            length *= not mode & _FALLOC_FREE_MODES
         else:
-            start, length, *_ = call.span(size)
+            start, length, *_ = call.write_span(size)
         if start < 0 or length <= 0:
             return 0
-        overwrites = any(os.pread(file, min(length, _SAMPLE), start))
+        overwrites = any(os.pread(file, min(length, _SAMPLE_BYTES), start))
         return max(0, start + length - size) if overwrites else length
     finally:
         os.close(file)

@@ -11,15 +11,15 @@ from msgspec import Struct
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
-from hearsay.nemesis.errors import Missed, NobodyToHit
-from hearsay.nemesis.evidence import Evidence, together
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.errors import FaultFailed, NoTarget
+from hearsay.nemesis.evidence import Evidence, merge_evidence
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import (
     AnyNode,
     ChainRole,
     Follower,
     Leader,
-    Resolved,
+    ResolvedTarget,
     Role,
     Target,
     resolve,
@@ -30,13 +30,13 @@ Hit: TypeAlias = tuple[Sequence[NodeId], Evidence]
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class ClusterView:
     """The state of the cluster when a fault begins.
 
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
-    nodes. ``rng`` is the random generator for the fault's choices. ``there`` is the node whose
+    nodes. ``rng`` is the random generator for the fault's choices. ``trigger_node`` is the node whose
     event has fired the fault, if it had a trigger. ``damaged`` is the answer of
-    ``DiskControl.damaged_nodes``.  For ``names_leaders`` see ``Parts``.
+    ``DiskControl.damaged_nodes``.  For ``reports_leader`` see ``Controls``.
     """
 
     nodes: tuple[NodeId, ...]
@@ -44,22 +44,24 @@ class Scene:
     rng: random.Random
     sources: Mapping[NodeId, NodeId] = field(default_factory=dict)
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
-    there: NodeId | None = None
+    trigger_node: NodeId | None = None
     damaged: Collection[NodeId] | None = None
-    names_leaders: bool = True
+    reports_leader: bool = True
 
-    def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
-        """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
-        nodes = among or self.nodes
-        if not (self.names_leaders or self.sources) and isinstance(
+    def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
+        """Return the nodes that ``target`` stands for now, chosen from ``candidates`` (default: all)."""
+        nodes = candidates or self.nodes
+        if not (self.reports_leader or self.sources) and isinstance(
             target, Leader | Follower | ChainRole
         ):
             target = AnyNode()
         if isinstance(target, Role):
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:
-                raise NobodyToHit(f"no {target.name} is left to hit")
-        return resolve(target, nodes, self.leader, self.rng, self.sources, there=self.there)
+                raise NoTarget(f"no {target.name} is left to hit")
+        return resolve(
+            target, nodes, self.leader, self.rng, self.sources, trigger_node=self.trigger_node
+        )
 
 
 class NodeFault(Struct, frozen=True, tag_field="kind"):
@@ -88,33 +90,33 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         """Return the planned fault in words, such as "kill the leader"."""
         raise NotImplementedError
 
-    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
+    async def inject(self, nodes: Sequence[NodeId], controls: Controls) -> Hit:
         """Inject the fault into ``nodes``, and return once it is active.
 
         Raises:
-            Missed: It failed on each of them.
+            FaultFailed: It failed on each of them.
         """
-        hit, did = [], []
+        hit, evidence = [], []
         for node in nodes:
             try:
-                did.append(await self.hit(node, parts))
-            except Missed as miss:
-                did.append(Evidence(f"missed {node}: {miss}", effect=False))
+                evidence.append(await self.inject_node(node, controls))
+            except FaultFailed as error:
+                evidence.append(Evidence(f"missed {node}: {error}", effect=False))
             else:
                 hit.append(node)
         if not hit:
-            raise Missed(together(did).words)
-        return hit, together(did)
+            raise FaultFailed(merge_evidence(evidence).description)
+        return hit, merge_evidence(evidence)
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         """Inject the fault into one node; return any details beyond the kind of the fault."""
         raise NotImplementedError
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
         """Undo the fault, and return when that is done.
 
         Return an ``Evidence`` that says what was undone ("restarted n0"). It also says whether the
-        fault took effect, if ``do`` could not know that yet.
+        fault took effect, if ``inject`` could not know that yet.
         """
         raise NotImplementedError
 
@@ -130,15 +132,15 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         """Return the planned fault in words, such as "isolate the leader"."""
         raise NotImplementedError
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         """Return the nodes that the fault is aimed at, and the links that it hits."""
         raise NotImplementedError
 
-    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
         """Inject the fault into ``links``; once it is active, return a record of what was done."""
         raise NotImplementedError
 
-    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
+    async def undo(self, links: frozenset[Link], controls: Controls) -> Evidence:
         """Undo the fault, and return when that is done.
 
         Return an ``Evidence`` with the effect of the fault: "dropped 812 bytes on 4 links".

@@ -7,9 +7,9 @@ from typing import Final, TypeAlias
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 LEASE_DRIFT_PPM: Final = 4_000
@@ -17,7 +17,7 @@ LEASE_DRIFT_PPM: Final = 4_000
 
 
 class ClockFault(NodeFault, frozen=True):
-    """The base class of clock faults: ``do`` imposes a condition, and ``undo`` lifts it."""
+    """The base class of clock faults: ``inject`` imposes a condition, and ``undo`` lifts it."""
 
     needs = (Capability.CLOCK,)
 
@@ -25,7 +25,7 @@ class ClockFault(NodeFault, frozen=True):
         self.condition()
 
     def describe(self) -> str:
-        return f"clock of {describe_target(self.target)}: {self._words()}"
+        return f"clock of {describe_target(self.target)}: {self._describe_effect()}"
 
     def condition(self) -> ClockCondition:
         """Return what is wrong with the clocks while the fault is active.
@@ -35,22 +35,22 @@ class ClockFault(NodeFault, frozen=True):
         """
         raise NotImplementedError
 
-    def _words(self) -> str:
+    def _describe_effect(self) -> str:
         raise NotImplementedError
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        shown = await parts.clocks.impose_on_clock(node, self.condition())
-        return together((Evidence(self._words(), shown.effect), shown))
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        evidence = await controls.clocks.impose_on_clock(node, self.condition())
+        return merge_evidence((Evidence(self._describe_effect(), evidence.effect), evidence))
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        read = together(
-            [await parts.clocks.lift_from_clock(node, self.condition()) for node in nodes]
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        evidence = merge_evidence(
+            [await controls.clocks.lift_from_clock(node, self.condition()) for node in nodes]
         )
-        words = f"let the clocks of {', '.join(nodes)} run normally again"
-        return together((Evidence(words, read.effect), read))
+        description = f"let the clocks of {', '.join(nodes)} run normally again"
+        return merge_evidence((Evidence(description, evidence.effect), evidence))
 
 
-class BumpClock(ClockFault, frozen=True, tag="clock:bump"):
+class ClockBump(ClockFault, frozen=True, tag="clock:bump"):
     """A fault that sets the target's wall clock forward or back.
 
     A negative ``offset_ns`` sets it back. Undoing the fault does not correct the clock: it runs on
@@ -62,13 +62,13 @@ class BumpClock(ClockFault, frozen=True, tag="clock:bump"):
     def condition(self) -> Bumped:
         return Bumped(self.offset_ns)
 
-    def _words(self) -> str:
+    def _describe_effect(self) -> str:
         return (
             f"set {'back' if self.offset_ns < 0 else 'forward'} by {abs(self.offset_ns) / 1e6:g} ms"
         )
 
 
-class SkewClock(ClockFault, frozen=True, tag="clock:skew"):
+class ClockSkew(ClockFault, frozen=True, tag="clock:skew"):
     """A fault that makes the target's wall clock wrong; it is undone by setting it right."""
 
     offset_ns: int
@@ -76,11 +76,11 @@ class SkewClock(ClockFault, frozen=True, tag="clock:skew"):
     def condition(self) -> Skewed:
         return Skewed(self.offset_ns)
 
-    def _words(self) -> str:
+    def _describe_effect(self) -> str:
         return f"off by {self.offset_ns / 1e6:+.10g} ms"
 
 
-class DriftClock(ClockFault, frozen=True, tag="clock:rate"):
+class ClockRate(ClockFault, frozen=True, tag="clock:rate"):
     """A fault that makes the target's clocks run too fast or too slow.
 
     ``ppm`` is the drift in parts per million: positive is fast, negative is slow.
@@ -91,15 +91,15 @@ class DriftClock(ClockFault, frozen=True, tag="clock:rate"):
     def condition(self) -> Drifting:
         return Drifting(self.ppm)
 
-    def _words(self) -> str:
+    def _describe_effect(self) -> str:
         return f"runs {abs(self.ppm):,} ppm too {'slow' if self.ppm < 0 else 'fast'}"
 
 
-class SlightDrift(DriftClock, frozen=True, tag="clock:drift"):
+class ClockDrift(ClockRate, frozen=True, tag="clock:drift"):
     """A drift that is meant to stay within what leases allow for."""
 
 
-class StrobeClock(ClockFault, frozen=True, tag="clock:strobe"):
+class ClockStrobe(ClockFault, frozen=True, tag="clock:strobe"):
     """A fault that makes the target's wall clock jump forward and back again, all the time."""
 
     offset_ns: Nanos
@@ -108,15 +108,15 @@ class StrobeClock(ClockFault, frozen=True, tag="clock:strobe"):
     def condition(self) -> Strobing:
         return Strobing(self.offset_ns, self.period_ns)
 
-    def _words(self) -> str:
+    def _describe_effect(self) -> str:
         return f"jumps by {self.offset_ns / 1e6:g} ms and back, every {self.period_ns / 1e6:g} ms"
 
 
-AnyClockFault: TypeAlias = BumpClock | SkewClock | DriftClock | SlightDrift | StrobeClock
+AnyClockFault: TypeAlias = ClockBump | ClockSkew | ClockRate | ClockDrift | ClockStrobe
 
 
 def breaks_leases(fault: object) -> bool:
     """Return whether ``fault`` may make a clock more wrong than leases allow for."""
-    if isinstance(fault, DriftClock):
+    if isinstance(fault, ClockRate):
         return abs(fault.ppm) > LEASE_DRIFT_PPM
     return isinstance(fault, ClockFault)

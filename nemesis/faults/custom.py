@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from hearsay.base.names import NodeId
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import describe_target
 
 
@@ -19,10 +19,10 @@ class Custom(NodeFault, frozen=True, tag="custom"):
     def describe(self) -> str:
         return f"{self.name} on {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        assert parts.own is not None, "the catalogue refuses it otherwise"
-        return await parts.own.begin_fault(self.name, node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        assert controls.custom is not None, "the catalogue refuses it otherwise"
+        return await controls.custom.begin_fault(self.name, node)
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        assert parts.own is not None
-        return await parts.own.end_fault(self.name, nodes)
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        assert controls.custom is not None
+        return await controls.custom.end_fault(self.name, nodes)

@@ -10,7 +10,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Corruption
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 
@@ -24,18 +24,18 @@ class DamageFault(NodeFault, frozen=True):
     silences = True
     damages = True
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        return await parts.disks.start_damaged(*nodes)
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        return await controls.disks.start_damaged(*nodes)
 
 
-class LoseDisk(DamageFault, frozen=True, tag="damage:wipe"):
+class WipeDisk(DamageFault, frozen=True, tag="damage:wipe"):
     """A fault that kills the target and deletes all its data."""
 
     def describe(self) -> str:
         return f"delete all data of {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return await parts.disks.lose_disk(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        return await controls.disks.wipe_disk(node)
 
 
 class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
@@ -53,10 +53,10 @@ class FileFault(DamageFault, frozen=True, kw_only=True, omit_defaults=True):
         if self.files:
             require_glob("files", self.files)
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return await parts.disks.corrupt(node, self.how, self.files)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        return await controls.disks.corrupt(node, self.how, self.files)
 
-    def _of(self, default: str) -> str:
+    def _describe_files(self, default: str) -> str:
         return f"{self.files or default} of {describe_target(self.target)}"
 
 
@@ -66,7 +66,7 @@ class FlipBit(FileFault, frozen=True, tag="damage:flip-bit"):
     how = "flip-bit"
 
     def describe(self) -> str:
-        return f"flip a bit {'in' if self.files else 'on'} {self._of('the disk')}"
+        return f"flip a bit {'in' if self.files else 'on'} {self._describe_files('the disk')}"
 
 
 class ZeroBlock(FileFault, frozen=True, tag="damage:zero-block"):
@@ -75,7 +75,7 @@ class ZeroBlock(FileFault, frozen=True, tag="damage:zero-block"):
     how = "zero-block"
 
     def describe(self) -> str:
-        return f"zero a block in {self._of('a file')}"
+        return f"zero a block in {self._describe_files('a file')}"
 
 
 class TruncateFile(FileFault, frozen=True, tag="damage:truncate"):
@@ -84,7 +84,7 @@ class TruncateFile(FileFault, frozen=True, tag="damage:truncate"):
     how = "truncate"
 
     def describe(self) -> str:
-        return f"cut off the end of {self._of('a file')}"
+        return f"cut off the end of {self._describe_files('a file')}"
 
 
 class RestoreFile(FileFault, frozen=True, tag="damage:restore"):
@@ -93,10 +93,10 @@ class RestoreFile(FileFault, frozen=True, tag="damage:restore"):
     how = "restore"
 
     def describe(self) -> str:
-        return f"put back older copies of {self._of('the files')}"
+        return f"put back older copies of {self._describe_files('the files')}"
 
 
-AnyDamageFault: TypeAlias = FlipBit | ZeroBlock | TruncateFile | RestoreFile | LoseDisk
+AnyDamageFault: TypeAlias = FlipBit | ZeroBlock | TruncateFile | RestoreFile | WipeDisk
 
 
 def is_damage(fault: object) -> bool:

@@ -8,14 +8,14 @@ from typing import TypeAlias
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import conditions
 from hearsay.nemesis.conditions import Tearing
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
-from hearsay.nemesis.faults.process import EndingFault
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.faults.process import StopFault
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 
-class LosePower(EndingFault, frozen=True, tag="power"):
+class PowerLoss(StopFault, frozen=True, tag="power"):
     """A fault that cuts the target's power: writes that were not synced are lost, or torn."""
 
     torn: Tearing = False
@@ -27,12 +27,12 @@ class LosePower(EndingFault, frozen=True, tag="power"):
         tearing = f", tearing its last write{part}" if self.torn else ""
         return f"cut the power of {describe_target(self.target)}{tearing}"
 
-    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
+    async def inject(self, nodes: Sequence[NodeId], controls: Controls) -> Hit:
         # All at once: a node that outlived another could still sync what that one has lost.
-        return nodes, await parts.disks.lose_power(*nodes, torn=self.torn)
+        return nodes, await controls.disks.lose_power(*nodes, torn=self.torn)
 
 
-class TearLog(EndingFault, frozen=True, tag="crash:torn"):
+class CrashTorn(StopFault, frozen=True, tag="crash:torn"):
     """A fault that kills the target during a write, so that its log ends in a part of a record.
 
     On restart the node must drop the partial record and nothing more, because Raft is not safe if a
@@ -44,8 +44,8 @@ class TearLog(EndingFault, frozen=True, tag="crash:torn"):
     def describe(self) -> str:
         return f"leave half a record at the end of the log of {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return await parts.disks.tear_log(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        return await controls.disks.tear_log(node)
 
 
 class DiskConditionFault(NodeFault, frozen=True):
@@ -60,26 +60,26 @@ class DiskConditionFault(NodeFault, frozen=True):
         """Return what is wrong with the disk while the fault is active."""
         raise NotImplementedError
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        await parts.disks.impose_on_disk(node, self.condition())
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        await controls.disks.impose_on_disk(node, self.condition())
         return Evidence()
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        did = []
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        evidence = []
         for node in nodes:
-            did.append(await parts.disks.lift_from_disk(node, self.condition()))
+            evidence.append(await controls.disks.lift_from_disk(node, self.condition()))
             if self.silences:  # The node may still be stopping, or may not have hit the error.
-                await parts.nodes.kill(node)
-        await parts.nodes.start(*nodes)
-        met = together(did)
+                await controls.nodes.kill(node)
+        await controls.nodes.start(*nodes)
+        merged = merge_evidence(evidence)
         names = ", ".join(nodes)
-        words = (
+        description = (
             f"repaired the disk of {names}" + f", then killed and restarted {names}" * self.silences
         )
-        return together((Evidence(words, met.effect), met))
+        return merge_evidence((Evidence(description, merged.effect), merged))
 
 
-class FillDisk(DiskConditionFault, frozen=True, omit_defaults=True, tag="disk:full"):
+class DiskFull(DiskConditionFault, frozen=True, omit_defaults=True, tag="disk:full"):
     """A fault that leaves no room on the target's disks; see ``Full`` for ``reclaims``."""
 
     reclaims: bool = False
@@ -92,7 +92,7 @@ class FillDisk(DiskConditionFault, frozen=True, omit_defaults=True, tag="disk:fu
         return conditions.Full(self.reclaims)
 
 
-class SlowDisk(DiskConditionFault, frozen=True, tag="disk:slow"):
+class DiskSlow(DiskConditionFault, frozen=True, tag="disk:slow"):
     """A fault that makes every sync of the target take longer."""
 
     latency_ns: Nanos
@@ -101,20 +101,20 @@ class SlowDisk(DiskConditionFault, frozen=True, tag="disk:slow"):
         self.condition()
 
     def describe(self) -> str:
-        return f"slow the disk of {describe_target(self.target)} by {self._span()}"
+        return f"slow the disk of {describe_target(self.target)} by {self._format_latency()}"
 
     def condition(self) -> conditions.SlowToSync:
         return conditions.SlowToSync(self.latency_ns)
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        await parts.disks.impose_on_disk(node, self.condition())
-        return Evidence(self._span())
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        await controls.disks.impose_on_disk(node, self.condition())
+        return Evidence(self._format_latency())
 
-    def _span(self) -> str:
+    def _format_latency(self) -> str:
         return f"{self.latency_ns / 1e6:g} ms"
 
 
-class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="disk:read-only"):
+class DiskReadOnly(DiskConditionFault, frozen=True, tag="disk:read-only"):
     """A fault that makes the target's next write fail, so that the node stops."""
 
     silences = True
@@ -126,7 +126,7 @@ class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="disk:read-only"):
         return conditions.ReadOnly()
 
 
-class FailSync(DiskConditionFault, frozen=True, tag="disk:fail-sync"):
+class DiskFailSync(DiskConditionFault, frozen=True, tag="disk:fail-sync"):
     """A fault that makes the target's next sync fail, so that the node stops."""
 
     silences = True
@@ -138,4 +138,4 @@ class FailSync(DiskConditionFault, frozen=True, tag="disk:fail-sync"):
         return conditions.FailingSync()
 
 
-AnyDiskFault: TypeAlias = LosePower | TearLog | FillDisk | SlowDisk | ReadOnlyDisk | FailSync
+AnyDiskFault: TypeAlias = PowerLoss | CrashTorn | DiskFull | DiskSlow | DiskReadOnly | DiskFailSync

@@ -13,17 +13,18 @@ from typing import ClassVar, Final, TypeAlias
 
 from msgspec.structs import asdict
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.evidence import Evidence, together
-from hearsay.nemesis.faults.base import LinkFault, Scene
+from hearsay.nemesis.evidence import Evidence, merge_evidence
+from hearsay.nemesis.faults.base import ClusterView, LinkFault
 from hearsay.nemesis.links.conditions import (
-    STRAGGLE_MAX_NS,
+    DELAY_MAX_NS,
     UNAVAILABLE,
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Distribution,
     Flapping,
@@ -32,14 +33,13 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
     Throttled,
     describe_condition,
 )
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -47,9 +47,9 @@ from hearsay.nemesis.target import (
     Leader,
     Minority,
     Named,
-    Resolved,
+    ResolvedTarget,
     Target,
-    There,
+    TriggerNode,
     describe_target,
     minority_size,
 )
@@ -57,7 +57,7 @@ from hearsay.nemesis.target import (
 CUT: Final = Cut()
 
 
-class Imposed(LinkFault, frozen=True):
+class LinkConditionFault(LinkFault, frozen=True):
     """The base class of faults that impose a condition on links; ``undo`` lifts the condition."""
 
     @property
@@ -65,15 +65,15 @@ class Imposed(LinkFault, frozen=True):
         """Return what is wrong with the links while the fault is active."""
         raise NotImplementedError
 
-    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        await parts.links.impose(links, self.condition)
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        await controls.links.impose(links, self.condition)
         return Evidence(describe_condition(self.condition))
 
-    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        return await parts.links.lift(links, self.condition)
+    async def undo(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        return await controls.links.lift(links, self.condition)
 
 
-class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
+class Partition(LinkConditionFault, frozen=True, kw_only=True, omit_defaults=True):
     """The base class of partitions.  They cut links, unless ``how`` names another condition."""
 
     nodes_min = 2
@@ -84,12 +84,12 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
     def condition(self) -> Condition:
         return self.how
 
-    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        said = await super().do(links, parts)
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        evidence = await super().inject(links, controls)
         where = partition.describe_cuts(links)
-        return Evidence(where if self.how == CUT else f"{said.words}: {where}")
+        return Evidence(where if self.how == CUT else f"{evidence.description}: {where}")
 
-    def in_words(self, shape: str) -> str:
+    def describe_shape(self, shape: str) -> str:
         """Describe this partition, starting with ``shape``, a text such as "isolate the leader".
 
         If the links are only degraded (slowed, say) instead of cut, append a clause that says how.
@@ -126,12 +126,12 @@ class Isolate(Partition, frozen=True, omit_defaults=True, tag="partition:isolate
 
     def describe(self) -> str:
         also = ", from clients too" if self.clients else ""
-        return self.in_words(f"isolate {describe_target(self.target)}{also}")
+        return self.describe_shape(f"isolate {describe_target(self.target)}{also}")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        clients = self.clients and not _repeats(self.how)
-        return hit, _links_of(hit.nodes, scene.nodes, clients=clients)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit = view.resolve(self.target)
+        clients = self.clients and not _duplicates_requests(self.how)
+        return hit, _links_of(hit.nodes, view.nodes, clients=clients)
 
 
 class Halves(Partition, frozen=True, tag="partition:halves"):
@@ -141,28 +141,28 @@ class Halves(Partition, frozen=True, tag="partition:halves"):
 
     def describe(self) -> str:
         if self.leader_side is LeaderSide.ANY:
-            return self.in_words("split the cluster into halves")
+            return self.describe_shape("split the cluster into halves")
         side = self.leader_side.value
-        return self.in_words(f"split the cluster into halves, with the leader in the {side}")
+        return self.describe_shape(f"split the cluster into halves, with the leader in the {side}")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        side = self.leader_side if scene.names_leaders else LeaderSide.ANY
-        order, note = _with_leader(_shuffled(scene), side, scene.leader)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        side = self.leader_side if view.reports_leader else LeaderSide.ANY
+        order, note = _position_leader(_shuffled(view), side, view.leader)
         smaller, larger = partition.halves(order)
-        return Resolved(smaller, note), partition.between(smaller, larger)
+        return ResolvedTarget(smaller, note), partition.between(smaller, larger)
 
 
 class MajoritiesRing(Partition, frozen=True, tag="partition:ring"):
     """A partition in which each node hears a majority, but no two nodes hear the same one."""
 
-    nodes_min = partition.RING_MIN
+    nodes_min = partition.RING_NODES_MIN
 
     def describe(self) -> str:
-        return self.in_words("let each node hear a different majority")
+        return self.describe_shape("let each node hear a different majority")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        order = _shuffled(scene)
-        return Resolved(tuple(order)), partition.majorities_ring(order)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        order = _shuffled(view)
+        return ResolvedTarget(tuple(order)), partition.majorities_ring(order)
 
 
 class Bridge(Partition, frozen=True, tag="partition:bridge"):
@@ -171,11 +171,11 @@ class Bridge(Partition, frozen=True, tag="partition:bridge"):
     nodes_min = 3
 
     def describe(self) -> str:
-        return self.in_words("split the cluster into halves with one node as a bridge")
+        return self.describe_shape("split the cluster into halves with one node as a bridge")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        order = _shuffled(scene)
-        return Resolved((order[0],), "bridge"), partition.bridge(order)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        order = _shuffled(view)
+        return ResolvedTarget((order[0],), "bridge"), partition.bridge(order)
 
 
 class OneWay(Partition, frozen=True, tag="partition:one-way"):
@@ -190,13 +190,13 @@ class OneWay(Partition, frozen=True, tag="partition:one-way"):
 
     def describe(self) -> str:
         source, dest = describe_target(self.source), describe_target(self.dest)
-        return self.in_words(f"cut the links one way, from {source} to {dest}")
+        return self.describe_shape(f"cut the links one way, from {source} to {dest}")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        origin = scene.resolve(self.source)
-        others = [node for node in scene.nodes if node not in origin.nodes]
-        drawn = not isinstance(self.dest, Named | Leader | All | There)
-        end = scene.resolve(self.dest, others if drawn else ())
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        origin = view.resolve(self.source)
+        others = [node for node in view.nodes if node not in origin.nodes]
+        is_random = not isinstance(self.dest, Named | Leader | All | TriggerNode)
+        end = view.resolve(self.dest, others if is_random else ())
         hit = min(origin, end, key=lambda resolved: len(resolved.nodes))
         return hit, partition.one_way(origin.nodes, end.nodes)
 
@@ -210,18 +210,20 @@ class Shun(Partition, frozen=True, tag="partition:shun"):
     target: Target
 
     def describe(self) -> str:
-        return self.in_words(f"cut the links between the leader and {describe_target(self.target)}")
+        return self.describe_shape(
+            f"cut the links between the leader and {describe_target(self.target)}"
+        )
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        leader = scene.resolve(Leader())
-        others = [node for node in scene.nodes if node not in leader.nodes]
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        leader = view.resolve(Leader())
+        others = [node for node in view.nodes if node not in leader.nodes]
         if isinstance(self.target, Minority):  # A minority of all nodes, not only of the others.
-            count = max(1, minority_size(len(scene.nodes)))
-            hit = tuple(sorted(scene.rng.sample(others, count)))
+            count = max(1, minority_size(len(view.nodes)))
+            hit = tuple(sorted(view.rng.sample(others, count)))
         else:
-            drawn = isinstance(self.target, Follower | AnyNode)
-            hit = scene.resolve(self.target, others if drawn else ()).nodes
-        return Resolved(hit, leader.note), partition.between(leader.nodes, hit)
+            is_random = isinstance(self.target, Follower | AnyNode)
+            hit = view.resolve(self.target, others if is_random else ()).nodes
+        return ResolvedTarget(hit, leader.note), partition.between(leader.nodes, hit)
 
 
 class Sieve(Partition, frozen=True, tag="partition:sieve"):
@@ -234,29 +236,29 @@ class Sieve(Partition, frozen=True, tag="partition:sieve"):
 
     def __post_init__(self) -> None:
         if not 0 <= self.chance <= 1:
-            raise WrongField("chance", f"{self.chance} is not in 0..1")
+            raise BadField("chance", f"{self.chance} is not in 0..1")
 
     def describe(self) -> str:
-        return self.in_words(f"cut {self.chance:.0%} of all links at random")
+        return self.describe_shape(f"cut {self.chance:.0%} of all links at random")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        pairs = [Link(a, b) for a in scene.nodes for b in scene.nodes if a != b]
-        cut = frozenset(pair for pair in pairs if scene.rng.random() < self.chance)
-        return Resolved(scene.nodes), cut
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        pairs = [Link(a, b) for a in view.nodes for b in view.nodes if a != b]
+        cut = frozenset(pair for pair in pairs if view.rng.random() < self.chance)
+        return ResolvedTarget(view.nodes), cut
 
 
 class NonTransitive(Partition, frozen=True, tag="partition:non-transitive"):
     """A partition in which two random nodes do not hear each other, but all others hear both."""
 
     def describe(self) -> str:
-        return self.in_words("cut the links between two random nodes")
+        return self.describe_shape("cut the links between two random nodes")
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        order = _shuffled(scene)
-        return Resolved(tuple(sorted(order[:2]))), partition.non_transitive(order)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        order = _shuffled(view)
+        return ResolvedTarget(tuple(sorted(order[:2]))), partition.non_transitive(order)
 
 
-class FlappingPrimary(LinkFault, frozen=True, tag="partition:flapping"):
+class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
     """A fault that isolates each node in turn, so that the majority keeps changing."""
 
     period_ns: Nanos
@@ -269,36 +271,38 @@ class FlappingPrimary(LinkFault, frozen=True, tag="partition:flapping"):
     def describe(self) -> str:
         return f"isolate another node every {self.period_ns / 1e6:g} ms"
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        nodes = scene.nodes
-        return Resolved(nodes), partition.isolate(nodes, nodes)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        nodes = view.nodes
+        return ResolvedTarget(nodes), partition.isolate(nodes, nodes)
 
-    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        for condition, part in self.parts(links):
-            await parts.links.impose(part, condition)
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        for condition, part in self.phases(links):
+            await controls.links.impose(part, condition)
         return Evidence()
 
-    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        return together([await parts.links.lift(part, how) for how, part in self.parts(links)])
+    async def undo(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        return merge_evidence(
+            [await controls.links.lift(part, how) for how, part in self.phases(links)]
+        )
 
-    def parts(self, links: frozenset[Link]) -> Iterator[tuple[Flapping, frozenset[Link]]]:
+    def phases(self, links: frozenset[Link]) -> Iterator[tuple[Flapping, frozenset[Link]]]:
         """Yield one pair for each node: (a ``Flapping`` condition, the links of that node).
 
         The conditions take turns, so that the nodes are isolated one after the other.
         """
         nodes = sorted({link.source for link in links})
         for turn, node in enumerate(nodes):
-            alone = partition.isolate([NodeId(other) for other in nodes], [NodeId(node)])
-            yield Flapping(self.period_ns, turn, len(nodes)), alone
+            node_links = partition.isolate([NodeId(other) for other in nodes], [NodeId(node)])
+            yield Flapping(self.period_ns, turn, len(nodes)), node_links
 
 
-class Impair(Imposed, frozen=True):
+class NodeLinksFault(LinkConditionFault, frozen=True):
     """The base class of faults that impose one condition on all links of the target's nodes.
 
-    The fields after ``target`` are the arguments with which ``imposes`` makes that condition.
+    The fields after ``target`` are the arguments with which ``make_condition`` makes that condition.
     """
 
-    imposes: ClassVar[Callable[..., Condition]]
+    make_condition: ClassVar[Callable[..., Condition]]
 
     target: Target
 
@@ -309,86 +313,88 @@ class Impair(Imposed, frozen=True):
     def condition(self) -> Condition:
         fields = asdict(self)
         del fields["target"]
-        return type(self).imposes(**fields)
+        return type(self).make_condition(**fields)
 
     def describe(self) -> str:
-        whom = describe_target(self.target)
-        return f"on the links of {whom}: {describe_condition(self.condition)}"
+        target = describe_target(self.target)
+        return f"on the links of {target}: {describe_condition(self.condition)}"
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        return hit, _links_of(hit.nodes, scene.nodes, clients=not _repeats(self.condition))
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit = view.resolve(self.target)
+        return hit, _links_of(
+            hit.nodes, view.nodes, clients=not _duplicates_requests(self.condition)
+        )
 
 
-class SlowLinks(Impair, frozen=True, tag="slow"):
+class SlowLinks(NodeLinksFault, frozen=True, tag="slow"):
     """A fault that delays all messages from and to the target's nodes."""
 
-    imposes = Slow
+    make_condition = Slow
 
     latency_ns: Nanos
     jitter_ns: Nanos = Nanos(0)
     distribution: Distribution = Distribution.UNIFORM
 
     def describe(self) -> str:
-        whom = describe_target(self.target)
-        span = describe_condition(self.condition)
-        return f"make the links of {whom} {span}"
+        target = describe_target(self.target)
+        description = describe_condition(self.condition)
+        return f"make the links of {target} {description}"
 
 
-class RandomDelays(SlowLinks, frozen=True, tag="slow:random"):
+class SlowRandom(SlowLinks, frozen=True, tag="slow:random"):
     distribution: Distribution = Distribution.EXPONENTIAL
 
 
-class Throttle(Impair, frozen=True, tag="slow:throttle"):
-    imposes = Throttled
+class Throttle(NodeLinksFault, frozen=True, tag="slow:throttle"):
+    make_condition = Throttled
 
     bytes_per_s: int
 
 
-class RefuseConnections(Impair, frozen=True, tag="connections:refuse"):
-    imposes = Refusing
+class RefuseConnections(NodeLinksFault, frozen=True, tag="connections:refuse"):
+    make_condition = Refusing
 
 
-class HalfOpenConnections(Impair, frozen=True, tag="connections:half-open"):
-    imposes = HalfOpen
+class HalfOpenConnections(NodeLinksFault, frozen=True, tag="connections:half-open"):
+    make_condition = HalfOpen
 
 
-class LimitConnections(Impair, frozen=True, tag="connections:limit"):
-    imposes = Crowded
+class LimitConnections(NodeLinksFault, frozen=True, tag="connections:limit"):
+    make_condition = ConnectionLimit
 
     connections_max: int
 
 
-class CloseSlowly(Impair, frozen=True, tag="connections:slow-close"):
-    imposes = SlowClose
+class SlowCloseConnections(NodeLinksFault, frozen=True, tag="connections:slow-close"):
+    make_condition = SlowClose
 
     latency_ns: Nanos
 
 
-class MessageFault(Impair, frozen=True):
+class MessageFault(NodeLinksFault, frozen=True):
     """The base class of faults within the messages that nodes get.
 
     Those to clients are spared: a careless client of the test would be taken for the system.
     """
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit, links = super().aim(scene)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit, links = super().choose_links(view)
         return hit, frozenset(link for link in links if link.target != CLIENTS)
 
 
 class SplitMessages(MessageFault, frozen=True, tag="connections:split"):
-    imposes = Splitting
+    make_condition = Splitting
 
     latency_ns: Nanos = Nanos(2 * MS)
 
 
 class CutConnections(MessageFault, frozen=True, tag="connections:cut"):
-    imposes = Severing
+    make_condition = ConnectionCut
 
     probability: float = 0.1
 
 
-class CallFault(Impair, frozen=True):
+class CallFault(NodeLinksFault, frozen=True):
     """The base class of faults that hit single calls; ``RpcFault`` explains the fields."""
 
     methods: tuple[str, ...] = ()
@@ -396,29 +402,29 @@ class CallFault(Impair, frozen=True):
 
 
 class DropRequests(CallFault, frozen=True, tag="calls:drop-request"):
-    imposes = partial(RpcFault, RpcFaultKind.DROP_REQUEST)
+    make_condition = partial(RpcFault, RpcFaultKind.DROP_REQUEST)
 
 
 class DropReplies(CallFault, frozen=True, tag="calls:drop-reply"):
-    imposes = partial(RpcFault, RpcFaultKind.DROP_REPLY)
+    make_condition = partial(RpcFault, RpcFaultKind.DROP_REPLY)
 
 
 class DuplicateCalls(CallFault, frozen=True, tag="calls:duplicate"):
-    imposes = partial(RpcFault, RpcFaultKind.DUPLICATE)
+    make_condition = partial(RpcFault, RpcFaultKind.DUPLICATE)
 
 
 class DelayCalls(CallFault, frozen=True, tag="calls:delay"):
-    imposes = partial(RpcFault, RpcFaultKind.DELAY)
+    make_condition = partial(RpcFault, RpcFaultKind.DELAY)
 
-    latency_ns: Nanos = STRAGGLE_MAX_NS
+    latency_ns: Nanos = DELAY_MAX_NS
 
 
 class ReorderCalls(CallFault, frozen=True, tag="calls:reorder"):
-    imposes = partial(RpcFault, RpcFaultKind.REORDER)
+    make_condition = partial(RpcFault, RpcFaultKind.REORDER)
 
 
 class FailCalls(CallFault, frozen=True, tag="calls:fail"):
-    imposes = partial(RpcFault, RpcFaultKind.FAIL)
+    make_condition = partial(RpcFault, RpcFaultKind.FAIL)
 
     status: int = UNAVAILABLE
 
@@ -431,26 +437,26 @@ class ResetConnections(LinkFault, frozen=True, tag="connections:reset"):
     def describe(self) -> str:
         return f"reset the connections of {describe_target(self.target)}"
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        return hit, _links_of(hit.nodes, scene.nodes)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit = view.resolve(self.target)
+        return hit, _links_of(hit.nodes, view.nodes)
 
-    async def do(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        return await parts.links.reset(links)
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        return await controls.links.reset(links)
 
-    async def undo(self, links: frozenset[Link], parts: Parts) -> Evidence:
-        del links, parts
+    async def undo(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        del links, controls
         return Evidence()
 
 
-class LossyLinks(Impair, frozen=True, tag="lossy"):
+class LossyLinks(NodeLinksFault, frozen=True, tag="lossy"):
     """A fault that loses, repeats and delays messages between the target and other nodes.
 
     ``loss``, ``duplication`` and ``straggling`` (a delay) are probabilities per message. Later
     messages can overtake a delayed one.
     """
 
-    imposes = Lossy
+    make_condition = Lossy
     nodes_min = 2
 
     loss: float = 0.0
@@ -458,13 +464,13 @@ class LossyLinks(Impair, frozen=True, tag="lossy"):
     straggling: float = 0.0
 
     def describe(self) -> str:
-        whom = describe_target(self.target)
-        chances = describe_condition(self.condition)
-        return f"unreliable links around {whom}: {chances}"
+        target = describe_target(self.target)
+        description = describe_condition(self.condition)
+        return f"unreliable links around {target}: {description}"
 
-    def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
-        hit = scene.resolve(self.target)
-        return hit, _links_of(hit.nodes, scene.nodes, clients=False)
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit = view.resolve(self.target)
+        return hit, _links_of(hit.nodes, view.nodes, clients=False)
 
 
 PartitionFault: TypeAlias = (
@@ -478,53 +484,53 @@ ConnectionFault: TypeAlias = (
     | RefuseConnections
     | HalfOpenConnections
     | LimitConnections
-    | CloseSlowly
+    | SlowCloseConnections
     | SplitMessages
     | CutConnections
 )
 NetworkFault: TypeAlias = (
     PartitionFault
-    | FlappingPrimary
+    | FlappingPartition
     | SlowLinks
-    | RandomDelays
+    | SlowRandom
     | Throttle
     | LossyLinks
     | ConnectionFault
     | AnyCallFault
 )
 
-_DEGRADED: Final[Mapping[type, str]] = {
+_DEGRADED_NAMES: Final[Mapping[type, str]] = {
     Slow: "partition:slow",
     Flapping: "partition:flapping",
     Throttled: "slow:throttle",
     Lossy: "lossy",
-    Severing: "connections:cut",
+    ConnectionCut: "connections:cut",
 }
 
 
-def degraded_name(how: Condition) -> str:
-    """Return the name of a partition that imposes ``how`` instead of a cut."""
-    if isinstance(how, RpcFault):
-        return f"calls:{how.how.value}"
-    return _DEGRADED.get(type(how), f"connections:{how.__struct_config__.tag}")
+def degraded_name(condition: Condition) -> str:
+    """Return the name of a partition that imposes ``condition`` instead of a cut."""
+    if isinstance(condition, RpcFault):
+        return f"calls:{condition.how.value}"
+    return _DEGRADED_NAMES.get(type(condition), f"connections:{condition.__struct_config__.tag}")
 
 
-def _repeats(condition: Condition) -> bool:
+def _duplicates_requests(condition: Condition) -> bool:
     """Return whether requests may arrive twice, which clients rule out (``ClientSession``)."""
     match condition:
-        case Lossy(duplication=share):
-            return share > 0
+        case Lossy(duplication=probability):
+            return probability > 0
         case RpcFault(how=how):
             return how is RpcFaultKind.DUPLICATE
         case _:
             return False
 
 
-def _shuffled(scene: Scene) -> list[NodeId]:
-    return scene.rng.sample(scene.nodes, len(scene.nodes))
+def _shuffled(view: ClusterView) -> list[NodeId]:
+    return view.rng.sample(view.nodes, len(view.nodes))
 
 
-def _with_leader(
+def _position_leader(
     order: list[NodeId], side: LeaderSide, leader: NodeId | None
 ) -> tuple[list[NodeId], str]:
     """Arrange the nodes so that the leader lands on the requested side of a split into halves.

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import TypeAlias
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 
@@ -26,11 +26,11 @@ class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):
     def describe(self) -> str:
         return f"remove {describe_target(self.target)} from the cluster"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return await parts.members.remove(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        return await controls.members.remove(node)
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        return Evidence(await controls.members.readmit(nodes) or "all nodes are members again")
 
 
 class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
@@ -49,15 +49,15 @@ class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
     def describe(self) -> str:
         return f"replace {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        removed = await parts.members.remove(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        removed = await controls.members.remove(node)
         if not removed.effect:  # A member that has forgotten everything is another fault.
             return removed
-        return together((removed, await parts.disks.lose_disk(node)))
+        return merge_evidence((removed, await controls.disks.wipe_disk(node)))
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        await parts.nodes.start(*nodes)
-        return Evidence(await parts.members.readmit(nodes) or "all nodes are members again")
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        await controls.nodes.start(*nodes)
+        return Evidence(await controls.members.readmit(nodes) or "all nodes are members again")
 
 
 class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
@@ -70,11 +70,11 @@ class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
     def describe(self) -> str:
         return f"hand leadership to {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        return await parts.members.transfer(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        return await controls.members.transfer(node)
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        del nodes, parts
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        del nodes, controls
         return Evidence()
 
 

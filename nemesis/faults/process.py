@@ -5,27 +5,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.globs import require_glob
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import CALLS, STEPS, Moment
-from hearsay.nemesis.evidence import Evidence, together
+from hearsay.nemesis.conditions import SIMULATED_MOMENTS, SYSCALL_MOMENTS, CrashMoment
+from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
-from hearsay.nemesis.parts import Capability, Parts
+from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 
-class EndingFault(NodeFault, frozen=True):
+class StopFault(NodeFault, frozen=True):
     """The base class of faults that end a node's process; ``undo`` starts the node again."""
 
     silences = True
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        await parts.nodes.start(*nodes)
-        return _restarts(nodes, parts)
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        await controls.nodes.start(*nodes)
+        return _describe_restarts(nodes, controls)
 
 
-class Kill(EndingFault, frozen=True, tag="kill"):
+class Kill(StopFault, frozen=True, tag="kill"):
     """A fault that kills the target's processes (SIGKILL); undone by starting them again."""
 
     needs = (Capability.KILL,)
@@ -33,12 +33,12 @@ class Kill(EndingFault, frozen=True, tag="kill"):
     def describe(self) -> str:
         return f"kill {describe_target(self.target)}"
 
-    async def do(self, nodes: Sequence[NodeId], parts: Parts) -> Hit:
-        await parts.nodes.kill(*nodes)
+    async def inject(self, nodes: Sequence[NodeId], controls: Controls) -> Hit:
+        await controls.nodes.kill(*nodes)
         return nodes, Evidence(effect=True)
 
 
-class Terminate(EndingFault, frozen=True, tag="kill:terminate"):
+class Terminate(StopFault, frozen=True, tag="kill:terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
     In the built-in cluster, a leader first tries to hand over its leadership.
@@ -49,8 +49,8 @@ class Terminate(EndingFault, frozen=True, tag="kill:terminate"):
     def describe(self) -> str:
         return f"terminate {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        await parts.nodes.terminate(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        await controls.nodes.terminate(node)
         return Evidence(effect=True)
 
 
@@ -63,17 +63,19 @@ class Pause(NodeFault, frozen=True, tag="pause"):
     def describe(self) -> str:
         return f"pause {describe_target(self.target)}"
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        await parts.nodes.pause(node)
-        parts.links.expect_silence(node)
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        await controls.nodes.pause(node)
+        controls.links.expect_silence(node)
         return Evidence(effect=True)
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        effect = together(Evidence(effect=parts.links.was_silent(node)) for node in nodes).effect
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        effect = merge_evidence(
+            Evidence(effect=controls.links.was_silent(node)) for node in nodes
+        ).effect
         for node in nodes:
-            await parts.nodes.resume(node)
-        spoke = ", but they kept sending while paused" if effect is False else ""
-        return Evidence(f"resumed {', '.join(nodes)}{spoke}", effect)
+            await controls.nodes.resume(node)
+        suffix = ", but they kept sending while paused" if effect is False else ""
+        return Evidence(f"resumed {', '.join(nodes)}{suffix}", effect)
 
 
 class CrashAt(NodeFault, frozen=True, tag="crash"):
@@ -84,7 +86,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash"):
     the files that hold its data.
     """
 
-    moment: Moment = Moment.ANY
+    moment: CrashMoment = CrashMoment.ANY
     count: int = 1
     files: str = ""
 
@@ -93,38 +95,44 @@ class CrashAt(NodeFault, frozen=True, tag="crash"):
 
     def __post_init__(self) -> None:
         if self.count < 1:
-            raise WrongField("count", f"{self.count} is too small; it must be at least 1")
+            raise BadField("count", f"{self.count} is too small; it must be at least 1")
         if self.files:
             require_glob("files", self.files)
 
     def describe(self) -> str:
-        return f"crash {describe_target(self.target)} {self._when()}"
+        return f"crash {describe_target(self.target)} {self._describe_point()}"
 
-    def why_unknown(self, *, at_calls: bool) -> str | None:
+    def unsupported_reason(self, *, at_syscalls: bool) -> str | None:
         """Return why a system lacks this crash point: "has no ..."; ``None`` if it has it.
 
-        ``at_calls`` says whether it is crashed at its system calls, and not simulated.
+        ``at_syscalls`` says whether it is crashed at its system calls, and not simulated.
         """
-        moments = CALLS if at_calls else STEPS
+        moments = SYSCALL_MOMENTS if at_syscalls else SIMULATED_MOMENTS
         if self.moment not in moments:
             known = ", ".join(moment.value for moment in moments)
             return f"has no moment '{self.moment.value}'; choose one of {known}"
-        if self.files and not at_calls:
+        if self.files and not at_syscalls:
             return "knows no files; leave out the field files"
         return None
 
-    async def hit(self, node: NodeId, parts: Parts) -> Evidence:
-        await parts.disks.crash_at(node, self.moment, self.count, self.files)
-        return Evidence(self._when())
+    async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
+        await controls.disks.crash_at(node, self.moment, self.count, self.files)
+        return Evidence(self._describe_point())
 
-    async def undo(self, nodes: Sequence[NodeId], parts: Parts) -> Evidence:
-        did = {node: await parts.disks.let_live(node) for node in nodes}
-        await parts.nodes.start(*nodes)
-        ended = [node for node in nodes if did[node].effect]
-        said = _restarts(ended, parts) if ended else Evidence("no node reached the crash point")
-        return Evidence(together((*did.values(), said)).words, effect=bool(ended))
+    async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        evidence = {node: await controls.disks.cancel_crash(node) for node in nodes}
+        await controls.nodes.start(*nodes)
+        crashed = [node for node in nodes if evidence[node].effect]
+        restarts = (
+            _describe_restarts(crashed, controls)
+            if crashed
+            else Evidence("no node reached the crash point")
+        )
+        return Evidence(
+            merge_evidence((*evidence.values(), restarts)).description, effect=bool(crashed)
+        )
 
-    def _when(self) -> str:
+    def _describe_point(self) -> str:
         files = f" of {self.files}" if self.files else ""
         return f"at crash point '{self.moment.value}'{files} (occurrence {self.count})"
 
@@ -132,15 +140,17 @@ class CrashAt(NodeFault, frozen=True, tag="crash"):
 ProcessFault: TypeAlias = Kill | Terminate | Pause | CrashAt
 
 
-def _restarts(nodes: Sequence[NodeId], parts: Parts) -> Evidence:
+def _describe_restarts(nodes: Sequence[NodeId], controls: Controls) -> Evidence:
     """Say what has become of ``nodes``, which were just started again."""
-    fates: dict[str, list[NodeId]] = {}
+    outcomes: dict[str, list[NodeId]] = {}
     for node in nodes:
-        if parts.nodes.is_up(node):
-            fate = "restarted {}"
-        elif node in parts.nodes.holds:
-            fate = "{} stays down because of another fault"
+        if controls.nodes.is_up(node):
+            outcome = "restarted {}"
+        elif node in controls.nodes.holds:
+            outcome = "{} stays down because of another fault"
         else:
-            fate = "{} died while starting"
-        fates.setdefault(fate, []).append(node)
-    return Evidence("; ".join(fate.format(", ".join(who)) for fate, who in fates.items()))
+            outcome = "{} died while starting"
+        outcomes.setdefault(outcome, []).append(node)
+    return Evidence(
+        "; ".join(outcome.format(", ".join(names)) for outcome, names in outcomes.items())
+    )

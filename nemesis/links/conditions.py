@@ -12,10 +12,10 @@ from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import MS, Nanos
 
-STRAGGLE_MAX_NS: Final = Nanos(500 * MS)
+DELAY_MAX_NS: Final = Nanos(500 * MS)
 UNAVAILABLE: Final = 14
 
 
@@ -49,9 +49,9 @@ class Slow(Struct, frozen=True, tag_field="condition", tag="slow"):
     distribution: Distribution = Distribution.UNIFORM
 
     def __post_init__(self) -> None:
-        _above_0("latency_ns", self.latency_ns)
+        _require_positive("latency_ns", self.latency_ns)
         if not 0 <= self.jitter_ns <= self.latency_ns:
-            raise WrongField("jitter_ns", f"{self.jitter_ns} is not in 0..{self.latency_ns}")
+            raise BadField("jitter_ns", f"{self.jitter_ns} is not in 0..{self.latency_ns}")
 
 
 class Throttled(Struct, frozen=True, tag_field="condition", tag="throttle"):
@@ -60,7 +60,7 @@ class Throttled(Struct, frozen=True, tag_field="condition", tag="throttle"):
     bytes_per_s: int
 
     def __post_init__(self) -> None:
-        _above_0("bytes_per_s", self.bytes_per_s)
+        _require_positive("bytes_per_s", self.bytes_per_s)
 
 
 class HalfOpen(Struct, frozen=True, tag_field="condition", tag="half-open"):
@@ -76,10 +76,10 @@ class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
     latency_ns: Nanos
 
     def __post_init__(self) -> None:
-        _above_0("latency_ns", self.latency_ns)
+        _require_positive("latency_ns", self.latency_ns)
 
 
-class Crowded(Struct, frozen=True, tag_field="condition", tag="limit"):
+class ConnectionLimit(Struct, frozen=True, tag_field="condition", tag="limit"):
     """A limit on the number of connections from a link's source to its target.
 
     Further connections are refused, so the source gets an error. If more exist when the limit is
@@ -89,7 +89,7 @@ class Crowded(Struct, frozen=True, tag_field="condition", tag="limit"):
     connections_max: int
 
     def __post_init__(self) -> None:
-        _above_0("connections_max", self.connections_max)
+        _require_positive("connections_max", self.connections_max)
 
 
 class Splitting(Struct, frozen=True, tag_field="condition", tag="split"):
@@ -98,10 +98,10 @@ class Splitting(Struct, frozen=True, tag_field="condition", tag="split"):
     latency_ns: Nanos
 
     def __post_init__(self) -> None:
-        _above_0("latency_ns", self.latency_ns)
+        _require_positive("latency_ns", self.latency_ns)
 
 
-class Severing(Struct, frozen=True, tag_field="condition", tag="sever"):
+class ConnectionCut(Struct, frozen=True, tag_field="condition", tag="sever"):
     """A link that, with this ``probability``, delivers only the beginning of what was sent.
 
     The target then sees the connection closed, and the source sees it reset.
@@ -110,7 +110,7 @@ class Severing(Struct, frozen=True, tag_field="condition", tag="sever"):
     probability: float
 
     def __post_init__(self) -> None:
-        _probability("probability", self.probability)
+        _require_probability("probability", self.probability)
 
 
 class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
@@ -125,9 +125,9 @@ class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
     turns: int = 2
 
     def __post_init__(self) -> None:
-        _above_0("period_ns", self.period_ns)
+        _require_positive("period_ns", self.period_ns)
         if not 0 <= self.turn < self.turns:
-            raise WrongField("turn", f"{self.turn} is not in 0..{self.turns - 1}")
+            raise BadField("turn", f"{self.turn} is not in 0..{self.turns - 1}")
 
     def cuts_in(self, period: int) -> bool:
         """Return whether the link is cut in this period, counted from 0."""
@@ -149,7 +149,7 @@ class Lossy(Struct, frozen=True, tag_field="condition", tag="lossy"):
 
     def __post_init__(self) -> None:
         for name in ("loss", "duplication", "straggling"):
-            _probability(name, getattr(self, name))
+            _require_probability(name, getattr(self, name))
 
 
 class RpcFaultKind(Enum):
@@ -182,19 +182,19 @@ class RpcFault(Struct, frozen=True, tag_field="condition", tag="calls"):
     how: RpcFaultKind
     methods: tuple[str, ...] = ()
     probability: float = 1.0
-    latency_ns: Nanos = STRAGGLE_MAX_NS
+    latency_ns: Nanos = DELAY_MAX_NS
     status: int = UNAVAILABLE
 
     def __post_init__(self) -> None:
-        _probability("probability", self.probability)
-        _above_0("latency_ns", self.latency_ns)
+        _require_probability("probability", self.probability)
+        _require_positive("latency_ns", self.latency_ns)
         if not 1 <= self.status <= 16:
-            raise WrongField("status", f"{self.status} is not a gRPC error code (1..16)")
+            raise BadField("status", f"{self.status} is not a gRPC error code (1..16)")
 
 
 CallCondition: TypeAlias = Lossy | RpcFault
 """The conditions that act on single RPCs.  They need a proxy that parses the traffic."""
-ByteCondition: TypeAlias = Splitting | Severing
+ByteCondition: TypeAlias = Splitting | ConnectionCut
 """The conditions that act within a message, which only real connections can have."""
 Condition: TypeAlias = (
     Cut
@@ -203,7 +203,7 @@ Condition: TypeAlias = (
     | Throttled
     | HalfOpen
     | SlowClose
-    | Crowded
+    | ConnectionLimit
     | Flapping
     | CallCondition
     | ByteCondition
@@ -218,25 +218,25 @@ def describe_condition(condition: Condition) -> str:
         case Refusing():
             return "connections refused"
         case Slow(latency_ns=latency_ns, jitter_ns=jitter_ns, distribution=distribution):
-            span = f"slower by {latency_ns / 1e6:g} ± {jitter_ns / 1e6:g} ms"
-            plain = distribution is Distribution.UNIFORM
-            return span if plain else f"{span} ({distribution.value})"
+            description = f"slower by {latency_ns / 1e6:g} ± {jitter_ns / 1e6:g} ms"
+            is_uniform = distribution is Distribution.UNIFORM
+            return description if is_uniform else f"{description} ({distribution.value})"
         case Throttled(bytes_per_s=bytes_per_s):
             return f"limited to {bytes_per_s:,} bytes/s"
         case HalfOpen():
             return "connections closed on one side only"
         case SlowClose(latency_ns=latency_ns):
             return f"disconnects are noticed {latency_ns / 1e6:g} ms late"
-        case Crowded(connections_max=most):
-            return f"at most {most} connection{'s' if most != 1 else ''}"
+        case ConnectionLimit(connections_max=limit):
+            return f"at most {limit} connection{'s' if limit != 1 else ''}"
         case Splitting(latency_ns=latency_ns):
             return f"messages arrive in pieces, {latency_ns / 1e6:g} ms apart"
-        case Severing(probability=probability):
+        case ConnectionCut(probability=probability):
             return f"connections end in the middle of {probability:.0%} of the messages"
         case Flapping(period_ns=period_ns, turns=turns):
             return f"cut for {period_ns / 1e6:g} ms out of every {turns * period_ns / 1e6:g} ms"
-        case Lossy(loss=loss, duplication=twice, straggling=late):
-            shares = (("lost", loss), ("repeated", twice), ("delayed", late))
+        case Lossy(loss=loss, duplication=duplication, straggling=straggling):
+            shares = (("lost", loss), ("repeated", duplication), ("delayed", straggling))
             chances = ", ".join(f"{what} ({share:.0%})" for what, share in shares if share)
             return f"messages {chances or 'pass unchanged'}"
         case RpcFault():
@@ -259,19 +259,19 @@ RPC_FAULT_PHRASES: Final = {
 def _describe_rpc_fault(rpc_fault: RpcFault) -> str:
     share = "" if rpc_fault.probability == 1 else f"{rpc_fault.probability:.0%} of "
     which = f"{', '.join(rpc_fault.methods) or 'all'} calls"
-    more = ""
+    suffix = ""
     if rpc_fault.how is RpcFaultKind.DELAY:
-        more = f" by at most {rpc_fault.latency_ns / 1e6:g} ms"
+        suffix = f" by at most {rpc_fault.latency_ns / 1e6:g} ms"
     elif rpc_fault.how is RpcFaultKind.FAIL:
-        more = f" with status {rpc_fault.status}"
-    return f"{share}{which} {RPC_FAULT_PHRASES[rpc_fault.how]}{more}"
+        suffix = f" with status {rpc_fault.status}"
+    return f"{share}{which} {RPC_FAULT_PHRASES[rpc_fault.how]}{suffix}"
 
 
-def _above_0(name: str, value: int) -> None:
+def _require_positive(name: str, value: int) -> None:
     if value <= 0:
-        raise WrongField(name, f"{value} is not positive")
+        raise BadField(name, f"{value} is not positive")
 
 
-def _probability(name: str, value: float) -> None:
+def _require_probability(name: str, value: float) -> None:
     if not 0 <= value <= 1:
-        raise WrongField(name, f"{value} is not in 0..1")
+        raise BadField(name, f"{value} is not in 0..1")

@@ -10,10 +10,11 @@ from collections.abc import Mapping, Sequence
 from typing import Final, assert_never
 
 from hearsay.histories.quantities import format_count
-from hearsay.nemesis.evidence import UNMET, Evidence
+from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Flapping,
     HalfOpen,
@@ -21,31 +22,30 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
     Throttled,
 )
 
-_SAID: Final = (
+_COUNTER_PHRASES: Final = (
     # The counters of the switch and of proxies:
     ("packets_dropped", "dropped", "packet"),
     ("packets_delayed", "delayed", "packet"),
     ("packets_repeated", "repeated", "packet"),
     ("datagrams_refused", "refused", "datagram"),
     ("bytes_dropped", "dropped", "byte"),
-    ("connections_unheard", "ignored", "connection"),
+    ("connections_ignored", "ignored", "connection"),
     ("bytes_delayed", "delayed", "byte"),
     ("messages_split", "split", "message"),
-    ("messages_severed", "cut short", "message"),
-    ("ends_delayed", "delayed the closing of", "connection"),
-    ("connections_deserted", "closed one side of", "connection"),
+    ("messages_truncated", "cut short", "message"),
+    ("closes_delayed", "delayed the closing of", "connection"),
+    ("connections_half_open", "closed one side of", "connection"),
     ("connections_refused", "refused", "connection"),
     ("requests_dropped", "dropped", "request"),
     ("requests_repeated", "repeated", "request"),
     ("requests_delayed", "delayed", "request"),
-    ("requests_overtaken", "reordered", "request"),
+    ("requests_reordered", "reordered", "request"),
     ("requests_failed", "failed", "request"),
     ("replies_dropped", "dropped", "reply"),
     ("replies_delayed", "delayed", "reply"),
@@ -69,37 +69,37 @@ _SAID: Final = (
 )
 """The phrases for a fault's effect, as (counter name, verb, noun): "dropped 812 messages"."""
 
-_RPC_FAULTS: Final = {
+_RPC_FAULT_COUNTERS: Final = {
     RpcFaultKind.DROP_REQUEST: "requests_dropped",
     RpcFaultKind.DUPLICATE: "requests_repeated",
     RpcFaultKind.DELAY: "requests_delayed",
-    RpcFaultKind.REORDER: "requests_overtaken",
+    RpcFaultKind.REORDER: "requests_reordered",
     RpcFaultKind.FAIL: "requests_failed",
 }
 
 
-def evidence_of(condition: Condition, since: Sequence[Mapping[str, int]]) -> Evidence:
+def evidence_of(condition: Condition, deltas: Sequence[Mapping[str, int]]) -> Evidence:
     """Describe the effect of ``condition``, from each link's counts since it was imposed."""
-    met = any(counts.get(name) for counts in since for name in _proofs(condition))
-    return Evidence(summary(since), effect=True) if met else UNMET
+    took_effect = any(counts.get(name) for counts in deltas for name in _effect_counters(condition))
+    return Evidence(describe_counts(deltas), effect=True) if took_effect else NO_TRAFFIC
 
 
-def summary(since: Sequence[Mapping[str, int]]) -> str:
+def describe_counts(deltas: Sequence[Mapping[str, int]]) -> str:
     """Describe the counts of several links in one text: "dropped 812 bytes on 4 links"."""
-    said = [
+    parts = [
         f"{verb} {format_count(sum(amounts), noun)} on {format_count(len(amounts), 'link')}"
-        for name, verb, noun in _SAID
-        if (amounts := [counts[name] for counts in since if counts.get(name)])
+        for name, verb, noun in _COUNTER_PHRASES
+        if (amounts := [counts[name] for counts in deltas if counts.get(name)])
     ]
-    return ", ".join(said) or "nothing was dropped, delayed or broken"
+    return ", ".join(parts) or "nothing was dropped, delayed or broken"
 
 
-def _proofs(condition: Condition) -> tuple[str, ...]:
+def _effect_counters(condition: Condition) -> tuple[str, ...]:
     """Return the names of the counters that grow when ``condition`` affects traffic."""
     match condition:
         case Cut() | Flapping():
-            return "bytes_dropped", "connections_unheard", "packets_dropped", "dropped"
-        case Refusing() | Crowded():
+            return "bytes_dropped", "connections_ignored", "packets_dropped", "dropped"
+        case Refusing() | ConnectionLimit():
             return (
                 "connections_refused",
                 "connections_broken",
@@ -112,13 +112,13 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
         case Throttled():
             return "bytes_delayed", "packets_delayed", "narrowed", "slowed", "dropped"
         case HalfOpen():
-            return "connections_deserted", "dropped", "broken"
+            return "connections_half_open", "dropped", "broken"
         case SlowClose():
-            return "ends_delayed", "late ends"
+            return "closes_delayed", "late ends"
         case Splitting():
             return ("messages_split",)
-        case Severing():
-            return ("messages_severed",)
+        case ConnectionCut():
+            return ("messages_truncated",)
         case Lossy():
             return (
                 "requests_dropped",
@@ -136,6 +136,6 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
         case RpcFault(how=RpcFaultKind.DROP_REPLY):
             return "replies_dropped", "unanswered"
         case RpcFault(how=how):
-            return _RPC_FAULTS[how], how.value
+            return _RPC_FAULT_COUNTERS[how], how.value
         case _:
             assert_never(condition)

@@ -13,26 +13,26 @@ from msgspec.structs import astuple
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Flapping,
     HalfOpen,
     Lossy,
     Refusing,
     RpcFault,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.sampling import Draw, drawn_latency
+from hearsay.nemesis.links.sampling import RandomFloat, sample_latency_ns
 
-BUFFER_MAX: Final = 256 * 1024
-READ_MAX: Final = 128 * 1024
-_PIECES_PER_S: Final = 50
+BUFFER_MAX_BYTES: Final = 256 * 1024
+READ_MAX_BYTES: Final = 128 * 1024
+_CHUNKS_PER_S: Final = 50
 """A throttled link passes data in pieces, sized so that this many pass per second."""
-_PIECE_MIN: Final = 512
+_CHUNK_MIN_BYTES: Final = 512
 _SPLITS_MAX: Final = 6
 
 
@@ -43,19 +43,19 @@ class LinkCounts(Struct):
         bytes_passed: Bytes written to the target's socket.
         bytes_dropped: Bytes that were lost in a cut, or sent on a half-open connection.
         bytes_delayed: Bytes delayed by latency or a rate limit, even if they were dropped later.
-        messages_split, messages_severed: Reads or segments that were delivered in pieces, or in
+        messages_split, messages_truncated: Reads or segments that were delivered in pieces, or in
             part.
-        ends_delayed: Connection closes that were delivered late.
+        closes_delayed: Connection closes that were delivered late.
         connections_opened: Connections accepted from the link's source.
         connections_refused: New connections that the proxy reset at once.
-        connections_unheard: Connections opened while this link was cut, and therefore never
+        connections_ignored: Connections opened while this link was cut, and therefore never
             answered.
         connections_unidentified: Connections accepted from ``UNIDENTIFIED``.
         connections_broken: Connections aborted by a reset or a refusal, or on healing because they
             had lost data.
-        connections_deserted: Connections closed at the link's target without its source learning of
+        connections_half_open: Connections closed at the link's target without its source learning of
             it.
-        requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
+        requests_dropped, requests_repeated, requests_delayed, requests_reordered, requests_failed:
             Requests from the link's source that a fault dropped, repeated, and so on.
         replies_dropped: Replies lost to a fault on this link. For the link from A to B, these are
             B's replies to A under ``DROP_REPLY``, and A's replies to B under ``Lossy``.
@@ -72,18 +72,18 @@ class LinkCounts(Struct):
     bytes_dropped: int = 0
     bytes_delayed: int = 0
     messages_split: int = 0
-    messages_severed: int = 0
-    ends_delayed: int = 0
+    messages_truncated: int = 0
+    closes_delayed: int = 0
     connections_opened: int = 0
     connections_refused: int = 0
-    connections_unheard: int = 0
+    connections_ignored: int = 0
     connections_unidentified: int = 0
     connections_broken: int = 0
-    connections_deserted: int = 0
+    connections_half_open: int = 0
     requests_dropped: int = 0
     requests_repeated: int = 0
     requests_delayed: int = 0
-    requests_overtaken: int = 0
+    requests_reordered: int = 0
     requests_failed: int = 0
     replies_dropped: int = 0
     replies_delayed: int = 0
@@ -101,66 +101,66 @@ class LinkCounts(Struct):
         return LinkCounts(*map(operator.sub, astuple(self), astuple(other)))
 
 
-class Gate:
+class LinkState:
     """The state of one link, for the switch or for the two proxies whose connections use it.
 
     The link from A to B carries the requests on connections that A opened, and the replies on
     connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
     to B, and none from B to A.
 
-    ``is_plain`` is true if the link passes bytes as they come. ``heard_at`` is the event loop's
+    ``is_passthrough`` is true if the link passes bytes as they come. ``last_sent_s`` is the event loop's
     time at which A last sent anything while the link was plain.
     """
 
     __slots__ = (
         "_conditions",
-        "_free_at",
-        "_severing",
+        "_free_at_s",
         "_slow",
-        "buffer_max",
+        "_truncate_probability",
+        "buffer_max_bytes",
         "bytes_per_s",
-        "calls",
+        "call_conditions",
+        "chunk_max_bytes",
         "connections_max",
         "counts",
         "cut",
-        "draw",
         "half_open",
-        "heard_at",
-        "is_plain",
+        "is_passthrough",
+        "last_sent_s",
         "link",
-        "piece_max",
+        "rand",
         "slow_close_s",
         "split_s",
     )
 
     def __init__(self, link: Link, rng: random.Random) -> None:
         self.link = link
-        self.draw: Draw = rng.random
+        self.rand: RandomFloat = rng.random
         self.counts = LinkCounts()
-        self.heard_at = 0.0
+        self.last_sent_s = 0.0
         self._conditions: list[Condition] = []
-        self._free_at = 0.0
-        self._set()
+        self._free_at_s = 0.0
+        self._recompute()
 
     def impose(self, condition: Condition) -> None:
         self._conditions.append(condition)
-        self._set()
+        self._recompute()
 
     def lift(self, condition: Condition) -> bool:
         """Remove one occurrence of ``condition``.  Return whether it was there."""
         if condition not in self._conditions:
             return False
         self._conditions.remove(condition)
-        self._set()
+        self._recompute()
         return True
 
-    def _set(self) -> None:
+    def _recompute(self) -> None:
         self.cut = self.half_open = False
         self._slow: tuple[Slow, ...] = ()
-        self.slow_close_s = self.split_s = self._severing = 0.0
+        self.slow_close_s = self.split_s = self._truncate_probability = 0.0
         self.bytes_per_s = 0
         self.connections_max: int | None = None
-        self.calls: tuple[Lossy | RpcFault, ...] = ()
+        self.call_conditions: tuple[Lossy | RpcFault, ...] = ()
         refused = False
         for condition in self._conditions:
             match condition:
@@ -168,8 +168,8 @@ class Gate:
                     self.cut = True
                 case Refusing():
                     refused = True
-                case Crowded(connections_max=most):
-                    self.connections_max = min(most, self.connections_max or most)
+                case ConnectionLimit(connections_max=limit):
+                    self.connections_max = min(limit, self.connections_max or limit)
                 case Slow():
                     self._slow += (condition,)
                 case Throttled(bytes_per_s=rate):
@@ -180,10 +180,10 @@ class Gate:
                     self.slow_close_s += latency_ns / 1e9
                 case Splitting(latency_ns=latency_ns):
                     self.split_s = max(self.split_s, latency_ns / 1e9)
-                case Severing(probability=probability):
-                    self._severing = max(self._severing, probability)
+                case ConnectionCut(probability=probability):
+                    self._truncate_probability = max(self._truncate_probability, probability)
                 case Lossy() | RpcFault():
-                    self.calls += (condition,)
+                    self.call_conditions += (condition,)
                 case Flapping():
                     pass  # ``LinkLayer`` imposes and lifts a ``Cut`` in turns.
                 case _:
@@ -191,52 +191,54 @@ class Gate:
         if refused:
             self.connections_max = 0
         if not self.bytes_per_s:
-            self._free_at = 0.0
-        self.piece_max, self.buffer_max = READ_MAX, BUFFER_MAX
+            self._free_at_s = 0.0
+        self.chunk_max_bytes, self.buffer_max_bytes = READ_MAX_BYTES, BUFFER_MAX_BYTES
         if self.bytes_per_s:
-            self.piece_max = max(_PIECE_MIN, min(READ_MAX, self.bytes_per_s // _PIECES_PER_S))
-            self.buffer_max = max(_PIECE_MIN, min(BUFFER_MAX, self.bytes_per_s))
-        self.is_plain = not (
-            self.cut or self._slow or self.bytes_per_s or self.split_s or self._severing
+            self.chunk_max_bytes = max(
+                _CHUNK_MIN_BYTES, min(READ_MAX_BYTES, self.bytes_per_s // _CHUNKS_PER_S)
+            )
+            self.buffer_max_bytes = max(_CHUNK_MIN_BYTES, min(BUFFER_MAX_BYTES, self.bytes_per_s))
+        self.is_passthrough = not (
+            self.cut or self._slow or self.bytes_per_s or self.split_s or self._truncate_probability
         )
 
     @property
-    def may_hold(self) -> bool:
+    def may_delay(self) -> bool:
         """Whether a condition may hold traffic back.  Until none does, what is held stays held."""
-        return not self.is_plain or bool(self.calls or self.slow_close_s)
+        return not self.is_passthrough or bool(self.call_conditions or self.slow_close_s)
 
-    def pieces(self, count: int) -> list[int]:
-        """Return where each piece of a message of ``count`` bytes ends.
+    def chunk_ends(self, size_bytes: int) -> list[int]:
+        """Return where each piece of a message of ``size_bytes`` bytes ends.
 
         If the last ends before the message does, the connection must end there.
         """
-        if count < 2:
-            return [count]
-        if self._severing and self.draw() < self._severing:
-            self.counts.messages_severed += 1
-            return [self._place_in(count)]
+        if size_bytes < 2:
+            return [size_bytes]
+        if self._truncate_probability and self.rand() < self._truncate_probability:
+            self.counts.messages_truncated += 1
+            return [self._random_offset(size_bytes)]
         if not self.split_s:
-            return [count]
+            return [size_bytes]
         self.counts.messages_split += 1
-        splits = 1 + int(_SPLITS_MAX * self.draw() ** 2)
-        return sorted({count, *(self._place_in(count) for _ in range(splits))})
+        splits = 1 + int(_SPLITS_MAX * self.rand() ** 2)
+        return sorted({size_bytes, *(self._random_offset(size_bytes) for _ in range(splits))})
 
-    def _place_in(self, count: int) -> int:
+    def _random_offset(self, size_bytes: int) -> int:
         """Draw a place within a message; often near its end, where the rest may still parse."""
-        return count - 1 - int((count - 1) * self.draw() ** 2)
+        return size_bytes - 1 - int((size_bytes - 1) * self.rand() ** 2)
 
-    def hold_s(self, count: int, now: float) -> float:
-        """Return how many seconds to hold back ``count`` bytes that arrive now."""
-        hold = sum(drawn_latency(slow, self.draw) for slow in self._slow) / 1e9
+    def delay_s(self, size_bytes: int, now_s: float) -> float:
+        """Return how many seconds to hold back ``size_bytes`` bytes that arrive now."""
+        delay_s = sum(sample_latency_ns(slow, self.rand) for slow in self._slow) / 1e9
         if self.bytes_per_s:
-            self._free_at = max(now, self._free_at) + count / self.bytes_per_s
-            hold += self._free_at - now
-        return hold
+            self._free_at_s = max(now_s, self._free_at_s) + size_bytes / self.bytes_per_s
+            delay_s += self._free_at_s - now_s
+        return delay_s
 
-    def hold_end_s(self, now: float) -> float:
+    def close_delay_s(self, now_s: float) -> float:
         """Return for how many seconds to hide from the receiver that the sender has just closed."""
-        self.counts.ends_delayed += bool(self.slow_close_s)
-        return self.hold_s(0, now) + self.slow_close_s
+        self.counts.closes_delayed += bool(self.slow_close_s)
+        return self.delay_s(0, now_s) + self.slow_close_s
 
     @property
     def snapshot(self) -> LinkCounts:

@@ -8,11 +8,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from hearsay.base.mistakes import UserCodeFailed
-from hearsay.base.tasks import in_background
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import pause
 from hearsay.histories.quantities import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.errors import USE_HOSTS, CannotBite
+from hearsay.nemesis.errors import USE_HOSTS, IneffectiveFault
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
@@ -30,21 +30,21 @@ class Links:
     def __init__(self, layer: LinkLayer, nodes: Nodes) -> None:
         self._layer = layer
         self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
-        self._bypasses = _Bypasses(nodes.processes if isinstance(layer, ProxyLayer) else dict)
+        self._bypasses = _BypassDetector(nodes.root_pids if isinstance(layer, ProxyLayer) else dict)
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Apply ``condition`` to ``links`` until it is lifted.
 
         Raises:
-            CannotBite: The fault would have no effect: it targets links between nodes, but no node
+            IneffectiveFault: The fault would have no effect: it targets links between nodes, but no node
                 has ever reached another one through the harness.
         """
         if self._firewall.handles(links, condition):
             await self._firewall.impose(links, condition)
             return
-        if _between_nodes(links) and not self._layer.carries_peers:
+        if _between_nodes(links) and not self._layer.has_peer_traffic:
             otherwise = f"; or else {USE_HOSTS}" if isinstance(self._layer, ProxyLayer) else ""
-            raise CannotBite(
+            raise IneffectiveFault(
                 "no node has ever reached another one through Hearsay's network; the system must"
                 f" use the addresses of Node.address_of() or Node.peers{otherwise}"
             )
@@ -55,8 +55,8 @@ class Links:
         if self._firewall.handles(links, condition):
             return await self._firewall.lift(links, condition)
         bypassed = await self._bypasses.end(links, condition)
-        did = await self._layer.lift(links, condition)
-        return bypassed or did
+        evidence = await self._layer.lift(links, condition)
+        return bypassed or evidence
 
     async def reset(self, links: Collection[Link]) -> Evidence:
         return await self._layer.reset(links)
@@ -71,9 +71,9 @@ class Links:
     def was_silent(self, node: str) -> bool | None:
         return self._layer.was_silent(node)
 
-    async def look(self) -> None:
+    async def detect_bypasses(self) -> None:
         """Look for nodes that talk past the proxies; call this often."""
-        await self._bypasses.look()
+        await self._bypasses.scan()
 
 
 def _between_nodes(links: Collection[Link]) -> bool:
@@ -98,8 +98,8 @@ class _Firewall:
         self._guarded = guarded
         self._nodes = nodes
         self._rules: list[_Rule] = []
-        self._severed: set[Link] = set()
-        self._periods: dict[int, asyncio.Task[None]] = {}
+        self._cut_links: set[Link] = set()
+        self._flap_tasks: dict[int, asyncio.Task[None]] = {}
         self._lock = asyncio.Lock()
 
     def handles(self, links: Collection[Link], condition: Condition) -> bool:
@@ -109,8 +109,8 @@ class _Firewall:
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         cuts_now = not isinstance(condition, Flapping) or condition.cuts_in(0)
         self._rules.append(_Rule(frozenset(links), condition, cuts_now))
-        if isinstance(condition, Flapping) and condition.period_ns not in self._periods:
-            self._periods[condition.period_ns] = in_background(self._flap(condition.period_ns))
+        if isinstance(condition, Flapping) and condition.period_ns not in self._flap_tasks:
+            self._flap_tasks[condition.period_ns] = spawn(self._flap(condition.period_ns))
         await self._enforce()
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
@@ -124,8 +124,8 @@ class _Firewall:
     async def heal(self) -> None:
         self._rules.clear()
         await self._enforce()
-        while self._periods:
-            self._periods.popitem()[1].cancel()
+        while self._flap_tasks:
+            self._flap_tasks.popitem()[1].cancel()
 
     async def _flap(self, period_ns: int) -> None:
         """Let all conditions with this period take their turns, by one clock."""
@@ -142,42 +142,42 @@ class _Firewall:
             nodes = {node.name: node for node in self._nodes()}
             method = "heal"
             try:
-                if self._severed - wanted:
-                    await self._guarded.order(method)
-                    self._severed.clear()
+                if self._cut_links - wanted:
+                    await self._guarded.control(method)
+                    self._cut_links.clear()
                 method = "cut"
-                for link in sorted(wanted - self._severed):
-                    self._severed.add(link)  # Beforehand: a cut that fails may be half done.
-                    await self._guarded.order(method, nodes[link.source], nodes[link.target])
+                for link in sorted(wanted - self._cut_links):
+                    self._cut_links.add(link)  # Beforehand: a cut that fails may be half done.
+                    await self._guarded.control(method, nodes[link.source], nodes[link.target])
             except UserCodeFailed as error:
-                self._guarded.blame_fault(f"{method}(): {error.__cause__}")
+                self._guarded.report_fatal_user_error(f"{method}(): {error.__cause__}")
 
 
-class _Bypasses:
+class _BypassDetector:
     """Records for each active condition which of its links were seen to be bypassed.
 
     Some systems meet at the addresses that Hearsay gives them, and then tell each other the ports
     on which they really listen.  A cut then drops a few greetings, while all data keep flowing.
     """
 
-    def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
-        """Store ``roots``, a callback that maps each running node to its top process's PID."""
-        self._roots = roots
+    def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
+        """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
+        self._root_pids = root_pids
         self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
 
     def begin(self, links: Collection[Link], condition: Condition) -> None:
         self._seen.setdefault((frozenset(links), condition), set())
 
-    async def look(self) -> None:
+    async def scan(self) -> None:
         """Look at the sockets of the nodes, if any condition is active."""
-        if self._seen and len(roots := self._roots()) > 1:
-            direct = {Link(*pair) for pair in await asyncio.to_thread(connected_pairs, roots)}
+        if self._seen and len(root_pids := self._root_pids()) > 1:
+            direct = {Link(*pair) for pair in await asyncio.to_thread(connected_pairs, root_pids)}
             for (links, _), seen in self._seen.items():
                 seen.update(links & direct)
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""
-        await self.look()
+        await self.scan()
         seen = self._seen.pop((frozenset(links), condition), ())
         pairs = sorted({" and ".join(sorted((link.source, link.target))) for link in seen})
         if not pairs:

@@ -16,7 +16,7 @@ from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.control import ProxyLayer
-from hearsay.nemesis.links.proxy.peers import Openers
+from hearsay.nemesis.links.proxy.peers import CallerLookup
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
 from hearsay.system_under_test.node import Node
@@ -34,19 +34,19 @@ class Network(Protocol):
     def host(self, name: str) -> Host | None:
         """Return the host of a node, of ``CLIENTS`` or of ``HARNESS``; ``None`` is the machine."""
 
-    def listener(self, node: str, service: str) -> Address:
+    def listen_address(self, node: str, service: str) -> Address:
         """Return where ``node`` must listen."""
 
     def address(self, source: str | None, target: str, service: str) -> Address:
         """Return where ``source`` reaches ``target``; with ``None``, where everybody does."""
 
-    def plug_in(self, node: Node) -> None:
+    def attach(self, node: Node) -> None:
         """Let the addresses of ``node`` lead to its host and ports, even while it is down."""
 
     def close(self) -> None: ...
 
 
-class Proxies:
+class ProxyNetwork:
     """A ``Network`` on the machine's loopback interface, with a proxy on every link."""
 
     def __init__(
@@ -54,12 +54,12 @@ class Proxies:
         system: System,
         nodes: Sequence[str],
         rng: random.Random,
-        roots: Callable[[], Mapping[str, int]],
+        root_pids: Callable[[], Mapping[str, int]],
     ) -> None:
-        """Reserve ports and make proxies; ``roots`` maps running nodes to their first processes."""
-        with ExitStack() as opened:
+        """Reserve ports and make proxies; ``root_pids`` maps running nodes to their first processes."""
+        with ExitStack() as stack:
             self._ports = {
-                (node, service): opened.enter_context(closing(ReservedPort()))
+                (node, service): stack.enter_context(closing(ReservedPort()))
                 for node in nodes
                 for service in system.ports
             }
@@ -67,16 +67,16 @@ class Proxies:
                 nodes,
                 rng,
                 services=tuple(system.ports),
-                opener=Openers(roots),
-                has_lines=system.messages == "lines",
+                identify_caller=CallerLookup(root_pids),
+                is_line_based=system.messages == "lines",
             )
-            opened.callback(self.links.close)
-            self._opened = opened.pop_all()
+            stack.callback(self.links.close)
+            self._exit_stack = stack.pop_all()
 
     def host(self, name: str) -> None:
         del name
 
-    def listener(self, node: str, service: str) -> Address:
+    def listen_address(self, node: str, service: str) -> Address:
         return LOOPBACK, int(self._ports[node, service].address.rpartition(":")[2])
 
     def address(self, source: str | None, target: str, service: str) -> Address:
@@ -84,12 +84,12 @@ class Proxies:
             return self.links.shared_address(target, service)
         return self.links.address(source, target, service)
 
-    def plug_in(self, node: Node) -> None:
+    def attach(self, node: Node) -> None:
         for service, port in node.ports.items():
             self.links.retarget(node.name, node.host, port, service)
 
     def close(self) -> None:
-        self._opened.close()
+        self._exit_stack.close()
 
 
 class NodeViews:
@@ -111,9 +111,11 @@ class NodeViews:
         self._services = tuple(system.ports)
         self._roles = nodes_by_role(system)
 
-    def planned(self, node: NodeId) -> Node:
+    def own_view(self, node: NodeId) -> Node:
         """Return ``node`` as it sees itself, with the ports that are reserved for it."""
-        listeners = {service: self._network.listener(node, service) for service in self._services}
+        listeners = {
+            service: self._network.listen_address(node, service) for service in self._services
+        }
         members: dict[str, Mapping[str, str]] = {
             member: {service: self._route(None, member, service) for service in self._services}
             for member in self._nodes
@@ -134,7 +136,7 @@ class NodeViews:
     def of_node(self, node: Node) -> tuple[Node, ...]:
         """Return all nodes as ``node`` sees them: the others where it reaches them."""
         return tuple(
-            node if name == node.name else self._reached(None, self.planned(name))
+            node if name == node.name else self._seen_from(None, self.own_view(name))
             for name in self._nodes
         )
 
@@ -142,17 +144,19 @@ class NodeViews:
         """Return ``nodes`` by name as a client sees them, perhaps with the addresses of proxies."""
         return {
             node.name: replace(
-                self._reached(CLIENTS, node),
+                self._seen_from(CLIENTS, node),
                 peers=self._routes(CLIENTS, [peer for peer in self._nodes if peer != node.name]),
                 process=process,
             )
             for node in nodes
         }
 
-    def _reached(self, source: str | None, node: Node) -> Node:
-        ways = {name: self._network.address(source, node.name, name) for name in self._services}
-        ports = {service: port for service, (_, port) in ways.items()}
-        return replace(node, host=ways[self._services[0]][0], ports=ports)
+    def _seen_from(self, source: str | None, node: Node) -> Node:
+        addresses = {
+            name: self._network.address(source, node.name, name) for name in self._services
+        }
+        ports = {service: port for service, (_, port) in addresses.items()}
+        return replace(node, host=addresses[self._services[0]][0], ports=ports)
 
     def _routes(self, source: str, targets: Sequence[str]) -> dict[str, str]:
         return {target: self._route(source, target, self._services[0]) for target in targets}

@@ -17,8 +17,8 @@ class ElfPart(NamedTuple):
 
 def segments(data: bytes) -> list[ElfPart]:
     """Return the segments of an ELF file."""
-    at, size, count = struct.unpack_from("<Q14xHH", data, 32)
-    headers = (struct.unpack_from("<I4xQ16xQ", data, at + n * size) for n in range(count))
+    offset, size, count = struct.unpack_from("<Q14xHH", data, 32)
+    headers = (struct.unpack_from("<I4xQ16xQ", data, offset + n * size) for n in range(count))
     return [ElfPart(kind, start, start + length) for kind, start, length in headers]
 
 
@@ -28,12 +28,12 @@ def sections(data: bytes) -> Mapping[bytes, ElfPart]:
     A section's header holds the offset of its name within another section, the string table, whose
     number is in the file's header.
     """
-    at, size, count, names = struct.unpack_from("<Q10xHHH", data, 40)
-    if names >= count or at + count * size > len(data):
+    offset, size, count, string_table = struct.unpack_from("<Q10xHHH", data, 40)
+    if string_table >= count or offset + count * size > len(data):
         return {}
-    headers = [struct.unpack_from("<II16xQQ", data, at + n * size) for n in range(count)]
+    headers = [struct.unpack_from("<II16xQQ", data, offset + n * size) for n in range(count)]
     return {
-        string_at(data, headers[names][2] + name): ElfPart(kind, start, start + length)
+        string_at(data, headers[string_table][2] + name): ElfPart(kind, start, start + length)
         for name, kind, start, length in headers
     }
 

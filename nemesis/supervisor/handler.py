@@ -11,17 +11,17 @@ from hearsay.nemesis.supervisor.call import SystemCall
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class SyscallResult:
     """The call is not made: it fails with the errno ``error``, or returns ``value``."""
 
     error: int = 0
     value: int = 0
 
 
-class Word(NamedTuple):
+class FutexWord(NamedTuple):
     """The bytes ``value`` at an address in the memory of a process."""
 
-    process: int
+    pid: int
     address: int
     value: bytes
 
@@ -31,15 +31,15 @@ class Hold:
     """The call waits for ``seconds``, and ``then`` decides anew; by default it is passed on.
 
     With ``math.inf`` it waits until its process is killed. Other calls are served meanwhile.
-    It ends early when the word that it ``watches`` may have changed.
+    It ends early when the word that it ``futex`` may have changed.
     """
 
     seconds: float
     then: Callable[[], Decision] = lambda: None
-    watches: Word | None = None
+    futex: FutexWord | None = None
 
 
-Decision: TypeAlias = Answer | Hold | None
+Decision: TypeAlias = SyscallResult | Hold | None
 """``None`` passes the call on to the next handler, and from the last one to the kernel."""
 
 

@@ -10,23 +10,23 @@ import signal
 import struct
 from typing import Final
 
-from hearsay.nemesis.supervisor.call import SystemCall, quick_libc
-from hearsay.nemesis.supervisor.handler import Answer
-from hearsay.system_under_test.processes.errors import OutOfControl
-from hearsay.system_under_test.processes.syscalls import native
+from hearsay.nemesis.supervisor.call import SystemCall, libc_with_gil
+from hearsay.nemesis.supervisor.handler import SyscallResult
+from hearsay.system_under_test.processes.errors import ProcessControlError
+from hearsay.system_under_test.processes.syscalls import native_architecture
 
-_RECEIVE = 0xC0502100
-_SEND = 0xC0182101
-_IS_VALID = 0x80082102
-_SET_FLAGS = 0x40082104
+_NOTIF_RECV = 0xC0502100
+_NOTIF_SEND = 0xC0182101
+_NOTIF_ID_VALID = 0x80082102
+_NOTIF_SET_FLAGS = 0x40082104
 _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
 """The cookie, the thread, the call's number, its architecture, and its arguments."""
 _RESPONSE: Final = struct.Struct("=QqiI")
 """The cookie, the value, the negated errno, and whether the kernel is to make the call."""
-_POLL: Final = struct.Struct("=ihh")
+_POLLFD: Final = struct.Struct("=ihh")
 """A ``struct pollfd``: the descriptor, the events to wait for, and those that have occurred."""
 _SYNC_WAKE_UP: Final = 1
-FOREIGN: Final = "foreign"
+COMPAT_SYSCALL: Final = "foreign"
 """The name of every call of a 32-bit program."""
 
 
@@ -43,52 +43,56 @@ class SeccompListener:
         self.has_missed = False
         self._cookie: int | None = None
         self._is_killable = is_killable
-        self._audit, self._numbers = native()
+        self._audit, self._numbers = native_architecture()
         self._names = {number: name for name, number in self._numbers.items()}
         # Since Linux 6.6, the processor can go straight from the caller to us and back.
-        quick_libc().ioctl(descriptor, ctypes.c_ulong(_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP))
+        libc_with_gil().ioctl(
+            descriptor, ctypes.c_ulong(_NOTIF_SET_FLAGS), ctypes.c_ulong(_SYNC_WAKE_UP)
+        )
 
     def receive(self) -> tuple[int, SystemCall] | None:
         """Return a call with its cookie, or ``None`` if none waits."""
-        request = ctypes.create_string_buffer(_POLL.pack(self.descriptor, select.POLLIN, 0))
-        quick_libc().poll(request, ctypes.c_ulong(1), 0)
-        if not _POLL.unpack_from(request)[2] & select.POLLIN:
+        request = ctypes.create_string_buffer(_POLLFD.pack(self.descriptor, select.POLLIN, 0))
+        libc_with_gil().poll(request, ctypes.c_ulong(1), 0)
+        if not _POLLFD.unpack_from(request)[2] & select.POLLIN:
             return None  # Receiving would block all threads.
         notification = ctypes.create_string_buffer(_NOTIFICATION.size)
-        if not self._control(_RECEIVE, notification):
+        if not self._ioctl(_NOTIF_RECV, notification):
             return None
         fields = _NOTIFICATION.unpack(notification)
         cookie, thread, number, audit = fields[:4]
         # The kernel numbers the calls, and silently drops one that is interrupted in the queue.
         self.has_missed = self._cookie not in (None, cookie - 1)
         self._cookie = cookie
-        name = self._names.get(number, FOREIGN) if audit == self._audit else FOREIGN
+        name = self._names.get(number, COMPAT_SYSCALL) if audit == self._audit else COMPAT_SYSCALL
         return cookie, SystemCall(name, thread, fields[4:])
 
-    def waits(self, cookie: int) -> bool:
+    def is_pending(self, cookie: int) -> bool:
         """Return whether the call still waits for its answer."""
-        return self._control(_IS_VALID, struct.pack("=Q", cookie))
+        return self._ioctl(_NOTIF_ID_VALID, struct.pack("=Q", cookie))
 
-    def answer(self, cookie: int, call: SystemCall, answer: Answer | None) -> None:
+    def answer(self, cookie: int, call: SystemCall, answer: SyscallResult | None) -> None:
         """End the wait of a call; without an ``answer``, the kernel makes it."""
-        if call.stops and self._is_killable and self.waits(cookie):
-            self._stop(call.thread)  # The signal is taken on the way back from the call.
+        if call.stop_on_return and self._is_killable and self.is_pending(cookie):
+            self._stop(call.tid)  # The signal is taken on the way back from the call.
         fields = (0, 0, True) if answer is None else (answer.value, -answer.error, False)
-        was_waiting = self._control(_SEND, _RESPONSE.pack(cookie, *fields))
-        if call.stops and not self._is_killable and was_waiting:
-            self._stop(call.thread)  # Sent earlier, the signal would cancel the call.
+        was_waiting = self._ioctl(_NOTIF_SEND, _RESPONSE.pack(cookie, *fields))
+        if call.stop_on_return and not self._is_killable and was_waiting:
+            self._stop(call.tid)  # Sent earlier, the signal would cancel the call.
 
     def close(self) -> None:
         os.close(self.descriptor)
 
     def _stop(self, thread: int) -> None:
-        quick_libc().syscall(*map(ctypes.c_long, (self._numbers["tkill"], thread, signal.SIGSTOP)))
+        libc_with_gil().syscall(
+            *map(ctypes.c_long, (self._numbers["tkill"], thread, signal.SIGSTOP))
+        )
 
-    def _control(self, request: int, argument: object) -> bool:
+    def _ioctl(self, request: int, argument: object) -> bool:
         """Make an ioctl about a call; return ``False`` if that call no longer waits."""
-        while quick_libc().ioctl(self.descriptor, ctypes.c_ulong(request), argument) < 0:
+        while libc_with_gil().ioctl(self.descriptor, ctypes.c_ulong(request), argument) < 0:
             if (error := ctypes.get_errno()) == errno.ENOENT:
                 return False
             if error != errno.EINTR:
-                raise OutOfControl(f"seccomp ioctl {request:#x}: {os.strerror(error)}")
+                raise ProcessControlError(f"seccomp ioctl {request:#x}: {os.strerror(error)}")
         return True

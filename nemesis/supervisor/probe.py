@@ -15,8 +15,8 @@ from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from hearsay.system_under_test.processes.syscalls import ARCHITECTURES
 
-_TRIAL_MAX_S: Final = 30.0
-_PROGRAM: Final = """
+_PROBE_TIMEOUT_S: Final = 30.0
+_PROBE_PROGRAM: Final = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
 from hearsay.system_under_test.processes.hand_over import submit
@@ -40,7 +40,7 @@ _REMEDIES: Final = {
 }
 
 
-class _Reader:
+class _ProbeHandler:
     """A handler that reads the caller's memory, as the handlers of faults do."""
 
     traps = (Trap("truncate"),)
@@ -50,39 +50,41 @@ class _Reader:
 
 
 @cache
-def obstacle() -> str | None:
+def unsupported_reason() -> str | None:
     """Return why system calls cannot be supervised here, with the remedy; ``None`` if they can."""
-    why = _try()
-    return why and f"this machine allows no supervisor of system calls: {why}"
+    reason = _run_probe()
+    return reason and f"this machine allows no supervisor of system calls: {reason}"
 
 
-def _try() -> str | None:
+def _run_probe() -> str | None:
     machine = os.uname()
     if machine.sysname != "Linux" or machine.machine not in ARCHITECTURES:
         return "it needs Linux on x86-64 or arm64; use a virtual machine"
     failures: list[Exception] = []
-    supervisor = Supervisor("a trial", [_Reader()], failures.append)
+    supervisor = Supervisor("a trial", [_ProbeHandler()], failures.append)
     root = Path(__file__).parents[3]
     arguments = (str(root), str(supervisor.channel), supervisor.filter.hex())
     try:
-        done = subprocess.run(  # noqa: S603
-            (sys.executable, "-P", "-c", _PROGRAM, *arguments),
+        result = subprocess.run(  # noqa: S603
+            (sys.executable, "-P", "-c", _PROBE_PROGRAM, *arguments),
             pass_fds=[supervisor.channel],
             capture_output=True,
             text=True,
-            timeout=_TRIAL_MAX_S,
+            timeout=_PROBE_TIMEOUT_S,
             check=False,
         )
     except subprocess.TimeoutExpired:
         return f"a trapped call did not return; {_NEWER_KERNEL}"
     finally:
         supervisor.close()
-    if done.stderr and done.returncode:
-        return f"the trial failed: {done.stderr.splitlines()[-1]}"
-    if done.returncode < 0:
+    if result.stderr and result.returncode:
+        return f"the trial failed: {result.stderr.splitlines()[-1]}"
+    if result.returncode < 0:
         return _NO_SANDBOX
-    if done.returncode:
-        return f"{os.strerror(done.returncode)}: {_REMEDIES.get(done.returncode, _NEWER_KERNEL)}"
+    if result.returncode:
+        return (
+            f"{os.strerror(result.returncode)}: {_REMEDIES.get(result.returncode, _NEWER_KERNEL)}"
+        )
     if failures:
         remedy = "let processes read their children's memory: sysctl kernel.yama.ptrace_scope=1"
         return f"{failures[0]}; {remedy}"

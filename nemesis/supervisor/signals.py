@@ -30,7 +30,7 @@ _IRRELEVANT: Final = (
 )
 _SHELLS: Final = ("sh", "ash", "bash", "dash", "busybox")
 """Many nodes are started by one of these, and they repeat interrupted calls themselves."""
-_ACTION: Final = struct.Struct("=QQ")
+_SIGACTION: Final = struct.Struct("=QQ")
 """The handler and the flags of a ``struct sigaction``."""
 _SA_RESTART: Final = 0x1000_0000
 
@@ -47,16 +47,16 @@ class SignalHandlers:
         """The name of the program, by its process and the signal."""
 
     def handle(self, call: SystemCall) -> None:
-        number, address = call.arguments[:2]
+        signum, address = call.arguments[:2]
         with suppress(OSError, struct.error):  # The kernel rejects a bad address, too.
-            function, flags = _ACTION.unpack(call.read(address, _ACTION.size))
+            function, flags = _SIGACTION.unpack(call.read(address, _SIGACTION.size))
             if function in (SIG_DFL, SIG_IGN) or flags & _SA_RESTART:
                 if self._interrupting:
-                    self._interrupting.pop((call.process(), number), None)
+                    self._interrupting.pop((call.pid(), signum), None)
             elif (program := call.program()) not in _SHELLS:
-                self._interrupting[call.process(), number] = program
+                self._interrupting[call.pid(), signum] = program
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Note that the node starts anew."""
         self._interrupting.clear()
 
@@ -64,9 +64,9 @@ class SignalHandlers:
         """Return what the interruption of a trapped call may have done to the node, if anything."""
         if not self._interrupting:
             return None
-        (_, number), program = next(reversed(self._interrupting.items()))
+        (_, signum), program = next(reversed(self._interrupting.items()))
         return Interference(
             "a signal arrived while one of its system calls waited for Hearsay's supervisor; that"
-            f" call may have failed with EINTR, since {program} handles signal {number} without"
+            f" call may have failed with EINTR, since {program} handles signal {signum} without"
             " SA_RESTART"
         )

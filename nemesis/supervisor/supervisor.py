@@ -16,19 +16,19 @@ from typing import Final, NamedTuple
 from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
 from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
-from hearsay.nemesis.supervisor.call import AFTERMATH_NS, Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Decision, Handler, Hold, Word
-from hearsay.nemesis.supervisor.listener import FOREIGN, SeccompListener
+from hearsay.nemesis.supervisor.call import SIDE_EFFECT_WINDOW_NS, Interference, SystemCall
+from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Handler, Hold
+from hearsay.nemesis.supervisor.listener import COMPAT_SYSCALL, SeccompListener
 from hearsay.nemesis.supervisor.signals import SignalHandlers
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.hooks import Attachment, Launch
+from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.processes.child import ChildProcess
-from hearsay.system_under_test.processes.errors import OutOfControl
-from hearsay.system_under_test.processes.hand_over import KILLABLE, SIGN_OFF
-from hearsay.system_under_test.processes.syscalls import native
+from hearsay.system_under_test.processes.errors import ProcessControlError
+from hearsay.system_under_test.processes.hand_over import FINAL_CALL, KILLABLE
+from hearsay.system_under_test.processes.syscalls import native_architecture
 
 _CLOSE: Final = b"close"
-_MESSAGE_MAX: Final = 32
+_MESSAGE_MAX_BYTES: Final = 32
 _BATCH_MAX: Final = 64
 LOAD_MAX: Final = 1 / 3
 """A supervisor that works for a greater share of the time slows its node down severely."""
@@ -37,19 +37,19 @@ SCAN_MAX_NS: Final = 16 * MS
 """The bounds of the interval between scans of the watched words; it grows while a node is quiet."""
 
 
-class _Held(NamedTuple):
-    """A call that goes to ``then`` at ``due`` ns, and from there to handler no. ``turn``."""
+class _HeldCall(NamedTuple):
+    """A call that goes to ``then`` at ``due_ns`` ns, and from there to handler no. ``handler_index``."""
 
-    due: float
+    due_ns: float
     then: Callable[[], Decision]
     listener: SeccompListener
     cookie: int
     call: SystemCall
-    turn: int
-    watches: Word | None
+    handler_index: int
+    futex: FutexWord | None
 
 
-class Supervisors(Attachment):
+class Supervisors(NodeHooks):
     """Gives a supervisor to each node for which one of ``sources`` has handlers, in this order."""
 
     def __init__(self, *sources: Callable[[Node], Sequence[Handler]]) -> None:
@@ -67,24 +67,29 @@ class Supervisors(Attachment):
             )
 
     @asynccontextmanager
-    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[LaunchOptions]:
         del process
-        if (it := self._supervisors.get(node)) is None:
-            yield Launch()
+        if (supervisor := self._supervisors.get(node)) is None:
+            yield LaunchOptions()
             return
-        yield Launch(("--supervisor", str(it.channel), "--filter", it.filter.hex()), (it.channel,))
-        it.forget_side_effect()  # It has started all the same.
+        yield LaunchOptions(
+            ("--supervisor", str(supervisor.channel), "--filter", supervisor.filter.hex()),
+            (supervisor.channel,),
+        )
+        supervisor.forget_side_effect()  # It has started all the same.
 
-    def excuse(self, node: NodeId) -> str:
+    def possible_cause(self, node: NodeId) -> str:
         """Say what its supervisor has lately done to ``node`` that it need not survive; or ""."""
-        what = self._supervisors[node].side_effect if node in self._supervisors else ""
-        return what and f"Hearsay may have caused the trouble of {node}: {what}"
+        side_effect = self._supervisors[node].side_effect if node in self._supervisors else ""
+        return side_effect and f"Hearsay may have caused the trouble of {node}: {side_effect}"
 
-    def overload(self) -> str:
+    def describe_overload(self) -> str:
         """Say which node has lately been slowed down by its supervisor; mostly ""."""
-        slowed = [node for node, it in self._supervisors.items() if it.load > LOAD_MAX]
-        why = "its supervisor could not keep up with the system calls; use other faults"
-        return f"Hearsay has slowed down {slowed[0]}: {why}" if slowed else ""
+        slowed = [
+            node for node, supervisor in self._supervisors.items() if supervisor.load > LOAD_MAX
+        ]
+        reason = "its supervisor could not keep up with the system calls; use other faults"
+        return f"Hearsay has slowed down {slowed[0]}: {reason}" if slowed else ""
 
     def close(self) -> None:
         for supervisor in self._supervisors.values():
@@ -116,12 +121,14 @@ class Supervisor:
         self._signals = SignalHandlers()
         handlers = (*handlers, self._signals)
         traps = [(handler, tuple(handler.traps)) for handler in handlers]
-        for handler, its in traps:
-            for name in dict.fromkeys(trap.name for trap in its):
-                named = [trap for trap in its if trap.name == name]
+        for handler, handler_traps in traps:
+            for name in dict.fromkeys(trap.name for trap in handler_traps):
+                named = [trap for trap in handler_traps if trap.name == name]
                 self._chains.setdefault(name, []).append((handler, named))
-        wanted = (trap for _, its in traps for trap in its)
-        self.filter: Final = compile_filter((*wanted, Trap("seccomp").when(0, SIGN_OFF)), native())
+        wanted = (trap for _, handler_traps in traps for trap in handler_traps)
+        self.filter: Final = compile_filter(
+            (*wanted, Trap("seccomp").when(0, FINAL_CALL)), native_architecture()
+        )
         self._side_effect = (0, "")
         """Until when the side effect that lasts longest may matter, and its description."""
         self._load = (0, 0.0)
@@ -129,7 +136,7 @@ class Supervisor:
         self._scan_due_ns = math.inf
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._listeners: dict[int, SeccompListener] = {}
-        self._held: list[_Held] = []
+        self._held: list[_HeldCall] = []
         self._poll = select.poll()
         self._poll.register(self._inbox, select.POLLIN)
         self._thread = threading.Thread(target=self._run, name=f"supervisor {node}", daemon=True)
@@ -148,9 +155,9 @@ class Supervisor:
 
     @property
     def load(self) -> float:
-        """The share of about the last ``AFTERMATH_NS`` that the thread has spent working."""
-        time, share = self._load
-        return share * math.exp((time - self._clock.now()) / AFTERMATH_NS)
+        """The share of about the last ``SIDE_EFFECT_WINDOW_NS`` that the thread has spent working."""
+        time_ns, share = self._load
+        return share * math.exp((time_ns - self._clock.now()) / SIDE_EFFECT_WINDOW_NS)
 
     def forget_side_effect(self) -> None:
         self._side_effect = (0, "")
@@ -175,10 +182,10 @@ class Supervisor:
 
     def _serve(self) -> bool:
         """Wait for something to do, and do it; return ``False`` when asked to end."""
-        due = min([self._scan_due_ns, *(held.due for held in self._held)])
-        wait_ms = None if due == math.inf else max(0.0, due - self._clock.now()) / 1e6
+        due_ns = min([self._scan_due_ns, *(held.due_ns for held in self._held)])
+        wait_ms = None if due_ns == math.inf else max(0.0, due_ns - self._clock.now()) / 1e6
         ready = self._poll.poll(wait_ms)
-        began = self._clock.now()
+        began_ns = self._clock.now()
         for descriptor, events in ready:
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
@@ -190,11 +197,11 @@ class Supervisor:
             else:
                 self._drain(listener)
         if self._held:
-            self._pass_on(math.inf if self._has_failed else self._clock.now())
+            self._release_due(math.inf if self._has_failed else self._clock.now())
         if self._scan_due_ns <= self._clock.now():
-            self._scan()
-        now = self._clock.now()
-        self._load = (now, min(1.0, self.load + (now - began) / AFTERMATH_NS))
+            self._scan_futexes()
+        now_ns = self._clock.now()
+        self._load = (now_ns, min(1.0, self.load + (now_ns - began_ns) / SIDE_EFFECT_WINDOW_NS))
         return True
 
     def _drain(self, listener: SeccompListener) -> None:
@@ -204,90 +211,92 @@ class Supervisor:
                 return
             self._last_call_ns = self._clock.now()
             if listener.has_missed:
-                self._note(self._signals.side_effect())
+                self._record_side_effect(self._signals.side_effect())
             self._decide(listener, *received)
 
     def _read_inbox(self) -> bool:
-        message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX, 1)
+        message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX_BYTES, 1)
         if descriptors:
-            self._signals.forget()
+            self._signals.reset()
             os.set_inheritable(descriptors[0], False)
             self._listeners[descriptors[0]] = SeccompListener(
                 descriptors[0], is_killable=message == KILLABLE
             )
             self._poll.register(descriptors[0], select.POLLIN)
         elif message != _CLOSE:
-            raise OutOfControl(f"cannot supervise {self._node}: too many files are open")
+            raise ProcessControlError(f"cannot supervise {self._node}: too many files are open")
         return message != _CLOSE
 
-    def _pass_on(self, now: float) -> None:
-        """Pass on the held calls that are due at ``now``."""
-        due = [held for held in self._held if held.due <= now]
-        self._held = [held for held in self._held if held.due > now]
-        for _, then, listener, cookie, call, turn, _ in due:
-            if listener.waits(cookie):
-                self._decide(listener, cookie, call, turn, then)
+    def _release_due(self, now_ns: float) -> None:
+        """Pass on the held calls that are due at ``now_ns``."""
+        due = [held for held in self._held if held.due_ns <= now_ns]
+        self._held = [held for held in self._held if held.due_ns > now_ns]
+        for _, then, listener, cookie, call, handler_index, _ in due:
+            if listener.is_pending(cookie):
+                self._decide(listener, cookie, call, handler_index, then)
 
-    def _scan(self) -> None:
+    def _scan_futexes(self) -> None:
         """Pass on the calls whose words have changed, with one system call for each process."""
-        watched: dict[int, dict[int, Word]] = {}
+        watched: dict[int, dict[int, FutexWord]] = {}
         for index, held in enumerate(self._held):
-            if held.watches is not None:
-                watched.setdefault(held.watches.process, {})[index] = held.watches
+            if held.futex is not None:
+                watched.setdefault(held.futex.pid, {})[index] = held.futex
         for words in watched.values():
             parts = [(word.address, len(word.value)) for word in words.values()]
             values = BytesIO()
             with suppress(OSError):  # Then each call looks at its own word.
-                values = BytesIO(self._held[min(words)].call.gather(parts))
+                values = BytesIO(self._held[min(words)].call.readv(parts))
             for index, word in words.items():
                 if values.read(len(word.value)) != word.value:
-                    self._held[index] = self._held[index]._replace(due=0)
-        now = self._clock.now()
-        interval_ns = min(max(SCAN_MIN_NS, (now - self._last_call_ns) // 4), SCAN_MAX_NS)
-        self._pass_on(now)
-        self._scan_due_ns = now + interval_ns if watched else math.inf
+                    self._held[index] = self._held[index]._replace(due_ns=0)
+        now_ns = self._clock.now()
+        interval_ns = min(max(SCAN_MIN_NS, (now_ns - self._last_call_ns) // 4), SCAN_MAX_NS)
+        self._release_due(now_ns)
+        self._scan_due_ns = now_ns + interval_ns if watched else math.inf
 
     def _decide(
         self,
         listener: SeccompListener,
         cookie: int,
         call: SystemCall,
-        turn: int = 0,
+        handler_index: int = 0,
         first: Callable[[], Decision] = lambda: None,
     ) -> None:
-        """Ask ``first``, and then the handlers from no. ``turn`` on, until one answers or holds."""
+        """Ask ``first``, and then the handlers from no. ``handler_index`` on, until one answers or holds."""
         decision: Decision = None
-        if call.name == FOREIGN:
-            why = "it runs a 32-bit program; use a 64-bit build"
-            self._fail(OutOfControl(f"cannot supervise {self._node}: {why}"))
+        if call.name == COMPAT_SYSCALL:
+            reason = "it runs a 32-bit program; use a 64-bit build"
+            self._fail(ProcessControlError(f"cannot supervise {self._node}: {reason}"))
         try:
             if not self._has_failed:
                 decision = first()
                 chain = self._chains.get(call.name, [])
-                while decision is None and turn < len(chain):
-                    (handler, traps), turn = chain[turn], turn + 1
-                    if any(trap.catches(call.arguments) for trap in traps):
+                while decision is None and handler_index < len(chain):
+                    (handler, traps), handler_index = chain[handler_index], handler_index + 1
+                    if any(trap.matches(call.arguments) for trap in traps):
                         decision = handler.handle(call)
         except OSError as error:
-            if listener.waits(cookie):
+            if listener.is_pending(cookie):
                 remedy = "; run as root" if isinstance(error, PermissionError) else ""
-                why = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
-                self._fail(OutOfControl(why))
+                reason = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
+                self._fail(ProcessControlError(reason))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.
             self._fail(error)
-        self._note(call.side_effect)
+        self._record_side_effect(call.side_effect)
         call.side_effect = None
         if isinstance(decision, Hold):
-            due = self._clock.now() + decision.seconds * 1e9
+            due_ns = self._clock.now() + decision.seconds * 1e9
             self._held.append(
-                _Held(due, decision.then, listener, cookie, call, turn, decision.watches)
+                _HeldCall(
+                    due_ns, decision.then, listener, cookie, call, handler_index, decision.futex
+                )
             )
-            if decision.watches is not None:
+            if decision.futex is not None:
                 self._scan_due_ns = min(self._scan_due_ns, self._clock.now() + SCAN_MIN_NS)
         else:
             listener.answer(cookie, call, decision)
 
-    def _note(self, effect: Interference | None) -> None:
+    def _record_side_effect(self, effect: Interference | None) -> None:
         if effect is not None:
             until_ns = self._clock.now() + effect.duration_ns
             self._side_effect = max(self._side_effect, (until_ns, effect.description))

@@ -26,20 +26,20 @@ class Client:
         # If you do not know, raise any exception: Hearsay then allows for both possibilities.
         match call:
             case Read(key=key):
-                return Ok(self.ask("get", key))  # None if there is no such key.
+                return Ok(self.request("get", key))  # None if there is no such key.
             case Write(key=key, value=value):
-                self.ask("put", key, value)
+                self.request("put", key, value)
                 return Ok()
             # If your system has no compare-and-set, add --option writes-percent=100.
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
                 # Return the old value.  The server replaces it only if it equals `expected`.
-                return Ok(self.ask("cas", key, expected, replacement))
+                return Ok(self.request("cas", key, expected, replacement))
             case _:  # Other workloads send other calls; see `hearsay list workloads`.
                 raise NotImplementedError(call)
 
-    def ask(self, *question: object) -> int | None:
+    def request(self, *command: object) -> int | None:
         # TODO: speak your system's protocol, or use its driver.
-        self.connection.sendall(json.dumps(question).encode() + b"\n")
+        self.connection.sendall(json.dumps(command).encode() + b"\n")
         answer = self.lines.readline()
         if not answer:
             raise ConnectionError("the server has closed the connection")

@@ -44,7 +44,7 @@ from hearsay import (
 )
 
 CONFLICT = Failed("changed meanwhile")
-TAKEN = Failed("somebody else has the lock")
+LOCK_HELD = Failed("somebody else has the lock")
 NO_LEASE = "0"
 
 
@@ -73,16 +73,16 @@ class Gateway:
         self.connection = HTTPConnection(node.host, node.port(), timeout=5)
         self.connection.connect()
 
-    def send(self, path: str, question: object = None) -> HTTPResponse:
-        method, body = ("GET", None) if question is None else ("POST", json.dumps(question))
+    def send(self, path: str, request: object = None) -> HTTPResponse:
+        method, body = ("GET", None) if request is None else ("POST", json.dumps(request))
         self.connection.request(method, path, body)
         answer = self.connection.getresponse()
         if answer.status != 200:  # The call may still have been executed.
             raise HTTPException(json.load(answer)["message"])
         return answer
 
-    def ask(self, method: str, question: object) -> Any:
-        return json.load(self.send(f"/v3/{method}", question))
+    def rpc(self, method: str, request: object) -> Any:
+        return json.load(self.send(f"/v3/{method}", request))
 
     def close(self) -> None:
         self.connection.close()
@@ -101,28 +101,28 @@ class Watch(Gateway):
 class Client(Gateway):
     """Runs each call as an optimistic transaction: it reads, then writes if nothing has changed."""
 
-    def __init__(self, node: Node, reads: str = "linearizable", lease: int = 0) -> None:
+    def __init__(self, node: Node, reads: str = "linearizable", lease_s: int = 0) -> None:
         super().__init__(node)
         self.reads_locally = reads == "serializable"
-        self.lease_s = lease
-        self.seen: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
-        self.written: dict[str, Any] = {}
+        self.lease_s = lease_s
+        self.read_set: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
+        self.write_set: dict[str, Any] = {}
         self.watches: dict[str, Watch] = {}
 
     def call(self, call: Call) -> Outcome:
-        self.seen, self.written = {}, {}
+        self.read_set, self.write_set = {}, {}
         match call:
             case Read(key=key):
                 return Ok(self.read(key))
             case Write(key=key, value=value):
-                self.written[key] = value
+                self.write_set[key] = value
                 return Ok() if self.commit() else CONFLICT
             case Txn(micro=(Poll(key=log, start=start),)):
                 return Ok(self.watch(log, start or 1))
             case Txn(micro=(Send(key=log), *_) as sends):
                 # Each event has a key of its own, so that a compaction does not discard it.
                 events = [send.element for send in sends if isinstance(send, Send)]
-                self.written = {f"{log}/{event}": event for event in events}
+                self.write_set = {f"{log}/{event}": event for event in events}
                 return Ok(*((self.commit(),) * len(events)))
             case Acquire(key=key, owner=owner):
                 return self.acquire(key, owner)
@@ -130,62 +130,62 @@ class Client(Gateway):
                 return self.release(key, owner)
             case _:
                 outcome = in_steps(call, self.step)
-                if not self.written and len(self.seen) == 1:
+                if not self.write_set and len(self.read_set) == 1:
                     return outcome  # A single read is atomic by itself.
                 return outcome if self.commit() else CONFLICT
 
     def acquire(self, key: str, owner: object) -> Outcome:
         if self.read(key) is not None:
-            return TAKEN
-        self.written[key] = owner
-        token = self.commit(self.grant(self.lease_s) if self.lease_s else NO_LEASE)
+            return LOCK_HELD
+        self.write_set[key] = owner
+        token = self.commit(self.grant_lease(self.lease_s) if self.lease_s else NO_LEASE)
         return Ok(token) if token else CONFLICT
 
     def release(self, key: str, owner: object) -> Outcome:
         if self.read(key) != owner:
-            return TAKEN
-        self.written[key] = None
+            return LOCK_HELD
+        self.write_set[key] = None
         return Ok() if self.commit() else CONFLICT
 
-    def grant(self, seconds: int) -> str:
+    def grant_lease(self, seconds: int) -> str:
         """Return the ID of a new lease; the keys that are written with it vanish when it ends."""
-        return str(self.ask("lease/grant", {"TTL": seconds})["ID"])
+        return str(self.rpc("lease/grant", {"TTL": seconds})["ID"])
 
     def step(self, step: Step) -> object:
-        value = self.written[step.key] if step.key in self.written else self.read(step.key)
+        value = self.write_set[step.key] if step.key in self.write_set else self.read(step.key)
         if not isinstance(step, Read):
             new = step.value if isinstance(step, Write) else [*(value or ()), step.element]
-            self.written[step.key] = new
+            self.write_set[step.key] = new
         return value
 
     def read(self, key: str) -> Any:
-        if key not in self.seen:
-            question = {"key": encode(key), "serializable": self.reads_locally}
-            held = self.ask("kv/range", question).get("kvs")  # Empty fields are left out.
-            revision, value = decode(held[0]) if held else (0, None)
-            self.seen[key] = value, revision
-        return self.seen[key][0]
+        if key not in self.read_set:
+            request = {"key": encode(key), "serializable": self.reads_locally}
+            pairs = self.rpc("kv/range", request).get("kvs")  # Empty fields are left out.
+            revision, value = decode(pairs[0]) if pairs else (0, None)
+            self.read_set[key] = value, revision
+        return self.read_set[key][0]
 
     def commit(self, lease: str = NO_LEASE) -> int:
         """Commit the writes; return the new revision, or 0 if a key changed since we read it."""
         unchanged = [
             {"key": encode(key), "target": "MOD", "mod_revision": revision}
-            for key, (_, revision) in self.seen.items()
+            for key, (_, revision) in self.read_set.items()
         ]
         writes = [
             {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
             if value is not None
             else {"request_delete_range": {"key": encode(key)}}
-            for key, value in self.written.items()
+            for key, value in self.write_set.items()
         ]
-        answer = self.ask("kv/txn", {"compare": unchanged, "success": writes})
+        answer = self.rpc("kv/txn", {"compare": unchanged, "success": writes})
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
         """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""
         # A stream never says that it has caught up, so first ask what this node has.
-        question = {**keys_under(log), "min_mod_revision": start, "serializable": True}
-        stored = sorted(map(decode, self.ask("kv/range", question).get("kvs", ())))
+        request = {**keys_under(log), "min_mod_revision": start, "serializable": True}
+        stored = sorted(map(decode, self.rpc("kv/range", request).get("kvs", ())))
         if not stored:
             return ()
 
@@ -214,17 +214,17 @@ class Client(Gateway):
         super().close()
 
 
-def ask(node: Node, method: str, question: object) -> Any:
+def rpc(node: Node, method: str, request: object) -> Any:
     with closing(Gateway(node)) as gateway:
-        return gateway.ask(method, question)
+        return gateway.rpc(method, request)
 
 
-def ask_any(nodes: Sequence[Node], method: str, question: object) -> Any:
+def rpc_any(nodes: Sequence[Node], method: str, request: object) -> Any:
     """Return the answer of the first node that obeys."""
     for node in nodes[:-1]:
         with suppress(OSError, HTTPException):
-            return ask(node, method, question)
-    return ask(nodes[-1], method, question)
+            return rpc(node, method, request)
+    return rpc(nodes[-1], method, request)
 
 
 def peer_url(node: Node, name: str) -> str:
@@ -284,11 +284,11 @@ class Etcd(Replicated, Reconfigurable):
         return Client(node, self.reads, self.lease)
 
     def ready(self, node: Node) -> None:
-        ask(node, "kv/range", {"key": encode("ready")})  # Only a node with a leader can answer.
+        rpc(node, "kv/range", {"key": encode("ready")})  # Only a node with a leader can answer.
 
     def status(self, node: Node) -> Status:
         with closing(Gateway(node)) as client:
-            state = client.ask("maintenance/status", {})
+            state = client.rpc("maintenance/status", {})
             # That answer has the term of the last applied entry; a new leader's own is higher.
             raft = json.load(client.send("/debug/vars"))["raft.status"]
         commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
@@ -302,15 +302,15 @@ class Etcd(Replicated, Reconfigurable):
         )
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
-        target = ask(node, "maintenance/status", {})["header"]["member_id"]
-        ask_any(nodes, "maintenance/transfer-leadership", {"targetID": target})  # Leaders obey.
+        target = rpc(node, "maintenance/status", {})["header"]["member_id"]
+        rpc_any(nodes, "maintenance/transfer-leadership", {"targetID": target})  # Leaders obey.
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         others = [other for other in nodes if other != node]
         members = self.members(others)
         if len(members) < len(nodes):  # `command` tells a node that joins of all the others.
             raise RuntimeError("another node is out of the cluster")
-        ask_any(others, "cluster/member/remove", {"ID": members[peer_url(node, node.name)]})
+        rpc_any(others, "cluster/member/remove", {"ID": members[peer_url(node, node.name)]})
 
     def add_node(self, node: Node, nodes: Sequence[Node]) -> str | None:
         others = [other for other in nodes if other != node]
@@ -322,7 +322,7 @@ class Etcd(Replicated, Reconfigurable):
             raise RuntimeError(f"{node.name} has not exited yet")
         rmtree(node.directory / "data", ignore_errors=True)
         self.rejoined |= {node.name}
-        ask_any(others, "cluster/member/add", {"peerURLs": [peer_url(node, node.name)]})
+        rpc_any(others, "cluster/member/add", {"peerURLs": [peer_url(node, node.name)]})
         return None
 
     def members(self, nodes: Sequence[Node]) -> dict[str, str]:
@@ -330,21 +330,21 @@ class Etcd(Replicated, Reconfigurable):
         for node in nodes:
             with suppress(OSError, HTTPException):
                 self.ready(node)  # Without this read, the node's list could be stale.
-                members = ask(node, "cluster/member/list", {})["members"]
+                members = rpc(node, "cluster/member/list", {})["members"]
                 return {member["peerURLs"][0]: member["ID"] for member in members}
         raise RuntimeError("no node knows the members")
 
     @fault
     def compact(self, node: Node) -> str:
         """The cluster discards the history of all keys."""
-        revision = ask(node, "maintenance/status", {})["header"]["revision"]
-        ask(node, "kv/compaction", {"revision": revision})
+        revision = rpc(node, "maintenance/status", {})["header"]["revision"]
+        rpc(node, "kv/compaction", {"revision": revision})
         return f"compacted up to revision {revision}"
 
     @fault
     def defragment(self, node: Node) -> None:
         """The node rewrites its database file, and serves nobody meanwhile."""
-        ask(node, "maintenance/defragment", {})
+        rpc(node, "maintenance/defragment", {})
 
     @fault
     def snapshot(self, node: Node) -> None:

@@ -13,10 +13,10 @@ from typing import Any
 from hearsay import Anomaly, Call, Defaults, History, Node, Ok, Op, Outcome, Workload
 from hearsay.system_under_test.databases import etcd
 
-SECOND = 1_000_000_000
+SECOND_NS = 1_000_000_000
 TTL_S = 2
-SHORTEST_NS = TTL_S * SECOND * 9 // 10  # Clocks may drift a little.
-LONGEST_NS = (TTL_S + 1) * SECOND  # A new leader adds its election time-out.
+LEASE_MIN_NS = TTL_S * SECOND_NS * 9 // 10  # Clocks may drift a little.
+LEASE_MAX_NS = (TTL_S + 1) * SECOND_NS  # A new leader adds its election time-out.
 
 
 @dataclass(frozen=True)
@@ -46,10 +46,10 @@ def leases_last(history: History) -> Iterator[Anomaly]:
     reported = set()
     for listing, _, _, ended in listings(history):
         for lease, grant in ended.items():
-            age = listing.completed - grant.invoked
-            if age < SHORTEST_NS and lease not in reported:
+            age_ns = listing.completed - grant.invoked
+            if age_ns < LEASE_MIN_NS and lease not in reported:
                 reported.add(lease)
-                text = f"lease {lease} of {TTL_S} s was gone after {age / SECOND:.1f} s"
+                text = f"lease {lease} of {TTL_S} s was gone after {age_ns / SECOND_NS:.1f} s"
                 yield Anomaly("short-lease", text, ops=[grant, listing])
 
 
@@ -65,11 +65,11 @@ def leases_end(history: History) -> Iterator[Anomaly]:
         latest = max(ended.values(), key=lambda grant: grant.invoked, default=None)
         for lease in alive:
             first = first_seen.setdefault((term, lease), listing)
-            if latest and latest.invoked > first.completed + LONGEST_NS and lease not in reported:
+            if latest and latest.invoked > first.completed + LEASE_MAX_NS and lease not in reported:
                 reported.add(lease)
-                age = (listing.invoked - first.completed) / SECOND
+                age_s = (listing.invoked - first.completed) / SECOND_NS
                 text = (
-                    f"lease {lease} of {TTL_S} s was still alive after {age:.1f} s, although a"
+                    f"lease {lease} of {TTL_S} s was still alive after {age_s:.1f} s, although a"
                     " lease that was granted after its time had already ended"
                 )
                 yield Anomaly("overdue-lease", text, ops=[first, latest, listing])
@@ -91,10 +91,10 @@ class Leases(Workload):
 class Client(etcd.Client):
     def call(self, call: Call) -> Outcome:
         if isinstance(call, Grant):
-            self.written = {f"lease/{call.lease}": call.lease}
-            self.commit(self.grant(TTL_S))
+            self.write_set = {f"lease/{call.lease}": call.lease}
+            self.commit(self.grant_lease(TTL_S))
             return Ok()
-        answer = self.ask("kv/range", etcd.keys_under("lease"))
+        answer = self.rpc("kv/range", etcd.keys_under("lease"))
         alive = sorted(etcd.decode(pair)[1] for pair in answer.get("kvs", ()))
         return Ok((int(answer["header"]["raft_term"]), *alive))
 

@@ -17,8 +17,8 @@ WORK_S = 0.05
 
 
 class Client(etcd.Client):
-    def __init__(self, node: Node, seconds: int, is_fenced: bool) -> None:
-        super().__init__(node, lease=seconds)
+    def __init__(self, node: Node, lease_s: int, is_fenced: bool) -> None:
+        super().__init__(node, lease=lease_s)
         self.is_fenced = is_fenced
 
     def call(self, call: Call) -> Outcome:
@@ -26,19 +26,19 @@ class Client(etcd.Client):
             return super().call(call)
 
         # Nobody renews the lease: a client that stalls could not do that either.
-        lease = self.grant(self.lease_s)
+        lease = self.grant_lease(self.lease_s)
         name = etcd.encode(f"lock of {call.key}")
-        self.lock = self.ask("lock/lock", {"name": name, "lease": lease})["key"]
+        self.lock = self.rpc("lock/lock", {"name": name, "lease": lease})["key"]
         outcome = super().call(call)
-        self.ask("lock/unlock", {"key": self.lock})
+        self.rpc("lock/unlock", {"key": self.lock})
         return outcome
 
-    def ask(self, method: str, question: Any) -> Any:
+    def rpc(self, method: str, request: Any) -> Any:
         if method == "kv/txn":  # Replace the usual check for conflicts, to rely on the lock.
             sleep(WORK_S)
             is_held = {"key": self.lock, "target": "VERSION", "version": 1}
-            question["compare"] = [is_held] if self.is_fenced else []
-        return super().ask(method, question)
+            request["compare"] = [is_held] if self.is_fenced else []
+        return super().rpc(method, request)
 
 
 class EtcdLock(etcd.Etcd):

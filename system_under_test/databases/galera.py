@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from hearsay import Campaign, Clients, Defaults, Logs, Node, fault, find_program
 from hearsay.system_under_test.databases import mariadb
-from hearsay.system_under_test.databases.mariadb import ask
+from hearsay.system_under_test.databases.mariadb import query
 
 PROVIDER = Path("/usr/lib/galera/libgalera_smm.so")
 
@@ -34,23 +34,23 @@ TIMING = (
 
 
 class Position(NamedTuple):
-    cluster: str
-    number: int
+    uuid: str
+    seqno: int
 
 
-NOWHERE = Position("00000000-0000-0000-0000-000000000000", -1)
+UNDEFINED_POSITION = Position("00000000-0000-0000-0000-000000000000", -1)
 
 
 def wsrep_status(node: Node, name: str) -> str:
-    return str(ask(node, f"show status like 'wsrep_{name}'")[0][1])
+    return str(query(node, f"show status like 'wsrep_{name}'")[0][1])
 
 
-def saved_state(node: Node) -> Path:
+def grastate_path(node: Node) -> Path:
     return node.directory / "data" / "grastate.dat"
 
 
-def is_half_copied(node: Node) -> bool:
-    return saved_state(node).with_name("sst_in_progress").exists()
+def is_sst_in_progress(node: Node) -> bool:
+    return grastate_path(node).with_name("sst_in_progress").exists()
 
 
 class Galera(mariadb.MariaDB):
@@ -83,7 +83,7 @@ class Galera(mariadb.MariaDB):
         return self.isolation if self.isolation == "read-committed" else "strong-snapshot-isolation"
 
     def command(self, node: Node) -> list[str]:
-        server, state = self.server(node), saved_state(node)
+        server, state = self.server_argv(node), grastate_path(node)
         if not node.starts:
             if node.name == "n0" and not node.wipes:
                 self.install(node)
@@ -92,13 +92,13 @@ class Galera(mariadb.MariaDB):
         if not state.exists():
             return server
         last = self.position(node)
-        server.append(f"--wsrep-start-position={last.cluster}:{last.number}")
+        server.append(f"--wsrep-start-position={last.uuid}:{last.seqno}")
         if "safe_to_bootstrap: 1" in state.read_text():  # It was alone, or bootstrap chose it.
             server.append("--wsrep-new-cluster")
         return server
 
-    def server(self, node: Node) -> list[str]:
-        server = super().server(node)
+    def server_argv(self, node: Node) -> list[str]:
+        server = super().server_argv(node)
         find_program("rsync", package="rsync")
         if not PROVIDER.exists():
             raise FileNotFoundError(f"{PROVIDER} is not installed; try: apt install galera-4")
@@ -119,31 +119,31 @@ class Galera(mariadb.MariaDB):
 
     def position(self, node: Node) -> Position:
         """Return the last commit of a node that is down.  After a crash, only InnoDB knows it."""
-        if saved := re.search(r"uuid: +(\S+)\nseqno: +(\d+)", saved_state(node).read_text()):
+        if saved := re.search(r"uuid: +(\S+)\nseqno: +(\d+)", grastate_path(node).read_text()):
             return Position(saved[1], int(saved[2]))
         log = node.directory / "recovery.log"
         try:
-            node.run(*self.server(node), "--wsrep-recover", f"--log-error={log}")
+            node.run(*self.server_argv(node), "--wsrep-recover", f"--log-error={log}")
         except RuntimeError:  # It crashed while it got a copy from a donor, and needs a new one.
-            return NOWHERE
-        cluster, number = re.findall(r"Recovered position: (\S+):(-?\d+)", log.read_text())[-1]
-        return Position(cluster, int(number))
+            return UNDEFINED_POSITION
+        uuid, seqno = re.findall(r"Recovered position: (\S+):(-?\d+)", log.read_text())[-1]
+        return Position(uuid, int(seqno))
 
     def bootstrap(self, nodes: Sequence[Node]) -> None:
         """Do as the manual tells operators: let the most advanced node found the cluster anew."""
-        members = [node for node in nodes if saved_state(node).exists()]
+        members = [node for node in nodes if grastate_path(node).exists()]
         with ThreadPoolExecutor() as pool:
             positions = list(pool.map(self.position, members))
-        for state in map(saved_state, members):
+        for state in map(grastate_path, members):
             state.write_text(state.read_text().replace("bootstrap: 1", "bootstrap: 0"))
             # Or the others might restore their last primary component beside the new one.
             state.with_name("gvwstate.dat").unlink(missing_ok=True)
-        founder, last = max(
+        bootstrap_node, last = max(
             zip(members, positions, strict=True),
-            key=lambda it: (it[1].number, not is_half_copied(it[0])),
+            key=lambda it: (it[1].seqno, not is_sst_in_progress(it[0])),
         )
-        saved_state(founder).write_text(
-            f"version: 2.1\nuuid: {last.cluster}\nseqno: {last.number}\nsafe_to_bootstrap: 1\n"
+        grastate_path(bootstrap_node).write_text(
+            f"version: 2.1\nuuid: {last.uuid}\nseqno: {last.seqno}\nsafe_to_bootstrap: 1\n"
         )
 
     def ready(self, node: Node) -> bool:
@@ -153,7 +153,7 @@ class Galera(mariadb.MariaDB):
         commits = {node.name: wsrep_status(node, "last_committed") for node in nodes}
         if len(set(commits.values())) > 1:
             return f"the last commits of the nodes are {commits}"
-        checksums = {node.name: ask(node, "checksum table kv")[0][1] for node in nodes}
+        checksums = {node.name: query(node, "checksum table kv")[0][1] for node in nodes}
         if len(set(checksums.values())) > 1:
             return f"the nodes have the same commits, but their tables' checksums are {checksums}"
         return None
@@ -161,9 +161,9 @@ class Galera(mariadb.MariaDB):
     @fault
     def desync(self, node: Node) -> Iterator[None]:
         """The node may fall behind the others, which no longer wait for it."""
-        ask(node, "set global wsrep_desync = on")
+        query(node, "set global wsrep_desync = on")
         yield
-        ask(node, "set global wsrep_desync = off")
+        query(node, "set global wsrep_desync = off")
 
 
 system = Galera()

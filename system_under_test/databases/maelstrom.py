@@ -40,7 +40,7 @@ from hearsay import (
     option,
 )
 
-SETS = ("broadcast", "set", "set-full")
+SET_WORKLOADS = ("broadcast", "set", "set-full")
 ONE_OBJECT = {"keys-active": 1, "ops-per-key": 1_000_000}
 """The options that keep a workload to the one set or counter that nodes have."""
 
@@ -59,14 +59,14 @@ class Client(MaelstromClient):
             case Txn(micro=(Write(value=value), Read())) if self.workload == "echo":
                 return Ok(self.echo(value))
             case GenerateId():
-                return Ok(self.generate())
+                return Ok(self.generate_id())
             case Increment(by=by):
                 self.ask("add", delta=by)
             case Add(element=element) if self.workload == "broadcast":
                 self.ask("broadcast", message=element)
             case Add(element=element):
                 self.ask("add", element=element)
-            case Read() if self.workload in SETS:
+            case Read() if self.workload in SET_WORKLOADS:
                 field = "messages" if self.workload == "broadcast" else "value"
                 elements = self.ask("read").field(field, list[Integer] | None)
                 return Ok(tuple(sorted(elements or ())))
@@ -75,19 +75,21 @@ class Client(MaelstromClient):
             case Read(key=key):
                 return Ok(self.read(key))
             case Write(key=key, value=value):
-                self.ask("write", key=number(key), value=value)
+                self.ask("write", key=key_number(key), value=value)
             case CompareAndSet(key=key, expected=old, replacement=new):
-                self.ask("cas", **{"key": number(key), "from": old, "to": new})
+                self.ask("cas", **{"key": key_number(key), "from": old, "to": new})
                 return Ok(old)
             case Txn(micro=(Send(key=key, element=element),)):
-                return Ok(self.ask("send", key=log(key), msg=element).field("offset", Integer))
+                return Ok(self.ask("send", key=log_name(key), msg=element).field("offset", Integer))
             case Txn(micro=(Poll(), *_) as polls):
                 return Ok(*self.poll(polls))
             case Txn(micro=(Commit(), *_) as steps):
-                offsets = {log(step.key): step.offset for step in steps if isinstance(step, Commit)}
+                offsets = {
+                    log_name(step.key): step.offset for step in steps if isinstance(step, Commit)
+                }
                 self.ask("commit_offsets", offsets=offsets)
             case Txn(micro=(ListCommitted(), *_) as steps):
-                return Ok(*self.committed([log(step.key) for step in steps]))
+                return Ok(*self.list_committed([log_name(step.key) for step in steps]))
             case Txn(micro=steps):
                 return Ok(*self.transact([encode_step(step) for step in steps]))
             case _:
@@ -101,28 +103,30 @@ class Client(MaelstromClient):
             answer.reject(f"the payload was {json.dumps(payload)}")
         return echoed
 
-    def generate(self) -> Any:
+    def generate_id(self) -> Any:
         """Return a new identifier.  Any JSON is one; the unusual ones are recorded as text."""
-        given = self.ask("generate")["id"]
-        is_number = type(given) is int and abs(given) < 2**63
-        is_word = isinstance(given, str) and given and given.isprintable()
-        return given if is_number or is_word else ("json", json.dumps(given, sort_keys=True))
+        identifier = self.ask("generate")["id"]
+        is_number = type(identifier) is int and abs(identifier) < 2**63
+        is_text = isinstance(identifier, str) and identifier and identifier.isprintable()
+        return (
+            identifier if is_number or is_text else ("json", json.dumps(identifier, sort_keys=True))
+        )
 
     def transact(self, steps: list[tuple[str, int, Any]]) -> tuple[Any, ...]:
         """Return what the reads among ``steps`` saw; the answer must repeat all else."""
         answer = self.ask("txn", txn=steps)
         is_append = self.workload in ("append", "insert")
-        done = answer.field("txn", LIST_STEPS if is_append else REGISTER_STEPS)
-        if [(kind, key, None if kind == "r" else value) for kind, key, value in done] != steps:
+        results = answer.field("txn", LIST_STEPS if is_append else REGISTER_STEPS)
+        if [(kind, key, None if kind == "r" else value) for kind, key, value in results] != steps:
             answer.reject(f"the steps were {json.dumps(steps)}")
-        reads = tuple(value for kind, _, value in done if kind == "r")
+        reads = tuple(value for kind, _, value in results if kind == "r")
         if is_append and any(isinstance(value, int) for value in reads):
             answer.reject("a read must return a list or null")
         return reads
 
     def read(self, key: str) -> Any:
         try:
-            return self.ask("read", key=number(key)).field("value", Integer | None)
+            return self.ask("read", key=key_number(key)).field("value", Integer | None)
         except MaelstromError as error:
             if error.code == 20:  # There is no such key.
                 return None
@@ -130,38 +134,46 @@ class Client(MaelstromClient):
 
     def poll(self, polls: Sequence[Any]) -> tuple[Any, ...]:
         """Return the messages of each log as one flat tuple; a log may be left out or null."""
-        starts = {log(poll.key): poll.start or 0 for poll in polls}
+        starts = {log_name(poll.key): poll.start or 0 for poll in polls}
         answer = self.ask("poll", offsets=starts)
         logs = answer.field("msgs", dict[str, list[tuple[Integer, Integer]] | None] | None) or {}
         return tuple(tuple(chain.from_iterable(logs.get(key) or ())) for key in starts)
 
-    def committed(self, keys: list[str]) -> tuple[int | None, ...]:
+    def list_committed(self, keys: list[str]) -> tuple[int | None, ...]:
         answer = self.ask("list_committed_offsets", keys=keys)
         offsets = answer.field("offsets", dict[str, Integer | None] | None) or {}
         return tuple(map(offsets.get, keys))
 
 
-def number(key: str) -> int:
+def key_number(key: str) -> int:
     """Return the integer that stands for a key: 7 for "k7", and 702 for its part "k7.2"."""
     group, _, part = key.removeprefix("k").partition(".")
     return int(group) * 100 + int(part, 36) if part else int(group)
 
 
-def log(key: str) -> str:
+def log_name(key: str) -> str:
     """Return Maelstrom's name of a log, "7" for "k7": many nodes shard by that number."""
-    return str(number(key))
+    return str(key_number(key))
 
 
 def encode_step(step: Any) -> tuple[str, int, Any]:
     if isinstance(step, Append):
-        return "append", number(step.key), step.element
+        return "append", key_number(step.key), step.element
     is_write = isinstance(step, Write)
-    return "w" if is_write else "r", number(step.key), step.value if is_write else None
+    return "w" if is_write else "r", key_number(step.key), step.value if is_write else None
 
 
 class Maelstrom(System):
     workloads = (
-        *("register", "cas-register", "read-modify-write", "causal", "echo", "unique-ids", *SETS),
+        *(
+            "register",
+            "cas-register",
+            "read-modify-write",
+            "causal",
+            "echo",
+            "unique-ids",
+            *SET_WORKLOADS,
+        ),
         *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
     )
     defaults = Defaults(
@@ -205,8 +217,8 @@ class Maelstrom(System):
         del node
         if not self.bin:
             raise ValueError("no node program was given; name it with --set bin=./my_node")
-        words = shlex.split(self.bin)
-        return [str(Path(word).resolve()) if Path(word).exists() else word for word in words]
+        argv = shlex.split(self.bin)
+        return [str(Path(arg).resolve()) if Path(arg).exists() else arg for arg in argv]
 
     def connect(self, node: Node) -> Client:
         return Client(node)

@@ -43,27 +43,27 @@ grant all on hearsay.* to client@'%';
 grant reload, super on *.* to client@'%';
 """
 
-PROMISES = {
+GUARANTEES = {
     "read-committed": "read-committed",
     "repeatable-read": "snapshot-isolation",
     "serializable": "serializable",
 }
 
 
-def open_connection(node: Node, seconds: float | None = None) -> Any:
+def open_connection(node: Node, timeout_s: float | None = None) -> Any:
     return pymysql.connect(
         host=node.host,
         port=node.port("client"),
         user="client",
         database="hearsay",
-        read_timeout=seconds,
+        read_timeout=timeout_s,
         ssl_disabled=True,  # Otherwise each connection loads the machine's certificates.
     )
 
 
-def ask(node: Node, statement: str) -> Any:
+def query(node: Node, statement: str) -> Any:
     """Return the rows of one statement, which gets a connection of its own."""
-    with open_connection(node, seconds=4) as connection, connection.cursor() as cursor:
+    with open_connection(node, timeout_s=4) as connection, connection.cursor() as cursor:
         cursor.execute(statement)
         return cursor.fetchall()
 
@@ -118,7 +118,7 @@ class MariaDB(System):
 
     @property
     def promises(self) -> str:
-        return PROMISES[self.isolation]
+        return GUARANTEES[self.isolation]
 
     @property
     def workloads(self) -> list[str]:  # type: ignore[override]
@@ -135,16 +135,16 @@ class MariaDB(System):
             raise ValueError("this system has no replication: use --nodes 1, or --system galera")
         if not node.starts:
             self.install(node)
-        return self.server(node)
+        return self.server_argv(node)
 
     def install(self, node: Node) -> None:
         """Create the node's data, with the table and the user of the clients."""
         schema = node.directory / "schema.sql"
         schema.write_text(SCHEMA)
         install = find_program("mariadb-install-db", package="mariadb-server")
-        node.run(install, *self.storage(node), "--skip-test-db", f"--extra-file={schema}")
+        node.run(install, *self.storage_flags(node), "--skip-test-db", f"--extra-file={schema}")
 
-    def storage(self, node: Node) -> list[str]:
+    def storage_flags(self, node: Node) -> list[str]:
         """Return the options that the installer and the server share."""
         return [
             "--no-defaults",
@@ -154,10 +154,10 @@ class MariaDB(System):
             "--innodb-log-file-size=8M",
         ]
 
-    def server(self, node: Node) -> list[str]:
+    def server_argv(self, node: Node) -> list[str]:
         return [
             find_program("mariadbd", package="mariadb-server"),
-            *self.storage(node),
+            *self.storage_flags(node),
             f"--bind-address={node.host}",
             f"--port={node.port('client')}",
             "--socket=socket",  # Relative to --datadir: an absolute path may be too long.
@@ -172,22 +172,22 @@ class MariaDB(System):
         return Client(node)
 
     def ready(self, node: Node) -> object:
-        return ask(node, "select 1")
+        return query(node, "select 1")
 
     @fault
     def optimize_table(self, node: Node) -> None:
         """The node rebuilds the table."""
-        ask(node, "optimize table kv")
+        query(node, "optimize table kv")
 
     @fault
     def flush_logs(self, node: Node) -> None:
         """The node writes its logs to disk, and opens them anew."""
-        ask(node, "flush logs")
+        query(node, "flush logs")
 
     @fault
     def backup(self, node: Node) -> Iterator[None]:
         """The node holds back all writes, so that its files could be copied."""
-        with open_connection(node, seconds=4) as connection:  # The lock ends with the connection.
+        with open_connection(node, timeout_s=4) as connection:  # The lock ends with the connection.
             connection.query("flush tables with read lock")
             yield
 

@@ -44,7 +44,9 @@ from hearsay import (
     in_steps,
 )
 
-CHANGE = {"$inc": {"version": 1}}  # Even a deposed primary confirms a write that changes nothing.
+BUMP_VERSION = {
+    "$inc": {"version": 1}
+}  # Even a deposed primary confirms a write that changes nothing.
 OPLOG_WINDOW_S = 10
 """Each poll reads the entries of this many seconds from the end of the oplog."""
 
@@ -52,7 +54,7 @@ OPLOG_WINDOW_S = 10
 class Client:
     def __init__(self, node: Node, system: "MongoDB") -> None:
         self.names = {node.address_of(name): name for name in node.members}
-        self.mongo = replica_set(node, serverSelectionTimeoutMS=500, socketTimeoutMS=5000)
+        self.mongo = connect_replica_set(node, serverSelectionTimeoutMS=500, socketTimeoutMS=5000)
         self.documents = self.mongo.hearsay.get_collection(
             "documents",
             read_concern=ReadConcern(system.reads),
@@ -91,12 +93,12 @@ class Client:
 
     def compare_and_set(self, call: CompareAndSet) -> Outcome:
         with suppress(DuplicateKeyError):  # The key was expected to be new.
-            done = self.documents.update_one(
+            result = self.documents.update_one(
                 {"_id": call.key, "value": call.expected},
-                {"$set": {"value": call.replacement}, **CHANGE},
+                {"$set": {"value": call.replacement}, **BUMP_VERSION},
                 upsert=call.expected is None,
             )
-            if done.matched_count or done.did_upsert:
+            if result.matched_count or result.did_upsert:
                 return Ok(call.expected)
         return Failed("it has another value")
 
@@ -105,7 +107,7 @@ class Client:
         if isinstance(step, Read):
             return (self.documents.find_one(document, session=session) or {}).get("value")
         if isinstance(step, Write):
-            change: dict[str, Any] = {"$set": {"value": step.value}, **CHANGE}
+            change: dict[str, Any] = {"$set": {"value": step.value}, **BUMP_VERSION}
         else:
             change = {"$push": {"value": step.element}}
         return self.documents.update_one(document, change, upsert=True, session=session)
@@ -160,36 +162,40 @@ class MongoDB(Replicated, Reconfigurable):
             "heartbeatIntervalMillis": self.election_ms // 5,
             "catchUpTimeoutMillis": 100,
         }
-        config = {"_id": "hearsay", "members": list(map(member, nodes)), "settings": settings}
-        with direct(nodes[0], seconds=30) as mongo:
+        config = {
+            "_id": "hearsay",
+            "members": list(map(member_config, nodes)),
+            "settings": settings,
+        }
+        with connect_direct(nodes[0], timeout_s=30) as mongo:
             mongo.admin.command("replSetInitiate", config)
         # Before version 4.4, a transaction cannot create its collection; this write does.
-        with replica_set(nodes[0], retryWrites=True, w="majority") as mongo:
+        with connect_replica_set(nodes[0], retryWrites=True, w="majority") as mongo:
             mongo.hearsay.documents.insert_one({"_id": "setup"})
 
     def status(self, node: Node) -> Iterator[Status]:
-        with direct(node) as mongo:
+        with connect_direct(node) as mongo:
             while True:
                 state = mongo.admin.command("replSetGetStatus")
                 yield Status(
                     term=max(0, state["term"]),
                     role="primary" if state["myState"] == 1 else "secondary",
-                    commit_index=index(state["optimes"]["lastCommittedOpTime"]["ts"]),
+                    commit_index=oplog_index(state["optimes"]["lastCommittedOpTime"]["ts"]),
                 )
 
     def log(self, node: Node) -> list[LogEntry]:
-        with direct(node) as mongo:
+        with connect_direct(node) as mongo:
             oplog = mongo.local["oplog.rs"]
             last = oplog.find_one(sort=[("$natural", -1)]) or {"ts": Timestamp(OPLOG_WINDOW_S, 0)}
             since = Timestamp(last["ts"].time - OPLOG_WINDOW_S, 0)
             # The first entry, which initiates the replica set, has no term.
             entries = oplog.find({"ts": {"$gte": since}, "t": {"$gt": 0}}, ["ts", "t", "o", "o2"])
-            return [LogEntry(index(it.pop("ts")), it.pop("t"), str(it)) for it in entries]
+            return [LogEntry(oplog_index(it.pop("ts")), it.pop("t"), str(it)) for it in entries]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         primaries = set()
         for node in nodes:
-            with direct(node) as mongo:
+            with connect_direct(node) as mongo:
                 state = mongo.admin.command("isMaster")  # Version 4.2.6 does not know "hello".
             if not (state["ismaster"] or state["secondary"]):
                 return f"{node.name} is neither primary nor secondary"
@@ -203,13 +209,13 @@ class MongoDB(Replicated, Reconfigurable):
     @fault(target="leader")
     def step_down(self, node: Node) -> None:
         """The primary steps down, and does not stand for election for two seconds."""
-        with direct(node, seconds=5) as mongo:
+        with connect_direct(node, timeout_s=5) as mongo:
             mongo.admin.command("replSetStepDown", 2, secondaryCatchUpPeriodSecs=1)
 
     @fault
     def compact(self, node: Node) -> None:
         """The node rewrites its collection, to give free space back."""
-        with direct(node, seconds=5) as mongo:
+        with connect_direct(node, timeout_s=5) as mongo:
             mongo.hearsay.command("compact", "documents", force=True)
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
@@ -221,7 +227,7 @@ class MongoDB(Replicated, Reconfigurable):
         reconfigure(nodes, lambda members: members | {node.name})
 
 
-def replica_set(node: Node, **options: Any) -> MongoClient[Any]:
+def connect_replica_set(node: Node, **options: Any) -> MongoClient[Any]:
     """Return a client that follows the primary."""
     # With retries, an error of the second try would hide that the first was sent.
     options = {"retryWrites": False, "heartbeatFrequencyMS": 500, **options}
@@ -229,27 +235,27 @@ def replica_set(node: Node, **options: Any) -> MongoClient[Any]:
     return MongoClient(addresses, replicaSet="hearsay", **options)
 
 
-def direct(node: Node, seconds: float = 1) -> MongoClient[Any]:
+def connect_direct(node: Node, timeout_s: float = 1) -> MongoClient[Any]:
     """Return a client of this very node, be it primary or not."""
-    return MongoClient(node.host, node.port(), directConnection=True, timeoutMS=seconds * 1000)
+    return MongoClient(node.host, node.port(), directConnection=True, timeoutMS=timeout_s * 1000)
 
 
-def member(node: Node) -> dict[str, Any]:
+def member_config(node: Node) -> dict[str, Any]:
     return {"_id": list(node.members).index(node.name), "host": node.address_of(node.name)}
 
 
 def reconfigure(nodes: Sequence[Node], change: Callable[[set[str]], set[str]]) -> None:
     """Replace the members of the replica set by what ``change`` makes of their names."""
-    with replica_set(nodes[0], timeoutMS=5000) as mongo:
+    with connect_replica_set(nodes[0], timeoutMS=5000) as mongo:
         config = mongo.admin.command("replSetGetConfig")["config"]
         old = {nodes[it["_id"]].name for it in config["members"]}
         if (new := change(old)) != old:
-            members = [member(node) for node in nodes if node.name in new]
+            members = [member_config(node) for node in nodes if node.name in new]
             config.update(members=members, version=config["version"] + 1)
             mongo.admin.command("replSetReconfig", config)
 
 
-def index(timestamp: Timestamp) -> int:
+def oplog_index(timestamp: Timestamp) -> int:
     """Return a number that orders the oplog's entries as their timestamps do."""
     return timestamp.time << 32 | timestamp.inc
 

@@ -58,9 +58,9 @@ class Client:
             case Read(key) if self.workload != "register":
                 return Ok(tuple((await self.consume(key)).values()))
             case Read(key):
-                return Ok((await self.newest(key))[1])
+                return Ok((await self.last_message(key))[1])
             case CompareAndSet(key, expected, replacement):
-                sequence, value = await self.newest(key)
+                sequence, value = await self.last_message(key)
                 if value == expected:
                     unchanged = {Header.EXPECTED_LAST_SUBJECT_SEQUENCE.value: str(sequence)}
                     await self.publish(key, replacement, unchanged)
@@ -73,7 +73,7 @@ class Client:
             f"keys.{key}.value", json.dumps(value).encode(), headers=headers
         )
 
-    async def newest(self, key: str) -> tuple[int, Any]:
+    async def last_message(self, key: str) -> tuple[int, Any]:
         return max((await self.consume(key)).items(), default=(0, None))
 
     async def consume(self, key: str) -> dict[int, Any]:
@@ -117,7 +117,7 @@ async def connect(node: Node) -> Connection:
     )
 
 
-async def administer(node: Node, action: str, **request: object) -> Any:
+async def stream_request(node: Node, action: str, **request: object) -> Any:
     """Send a request about the stream to JetStream's API, as the tool `nats stream` does."""
     async with await connect(node) as connection:
         body = json.dumps(request).encode() if request else b""
@@ -129,22 +129,22 @@ async def administer(node: Node, action: str, **request: object) -> Any:
 
 
 async def configure(node: Node, action: str, replicas: int) -> None:
-    await administer(node, action, name=STREAM, subjects=["keys.>"], num_replicas=replicas)
+    await stream_request(node, action, name=STREAM, subjects=["keys.>"], num_replicas=replicas)
 
 
-def monitor(node: Node, path: str) -> Any:
-    direct = build_opener(ProxyHandler({}))
-    with direct.open(f"http://{node.host}:{node.port('monitor')}/{path}", timeout=2) as answer:
+def query_monitor(node: Node, path: str) -> Any:
+    opener = build_opener(ProxyHandler({}))
+    with opener.open(f"http://{node.host}:{node.port('monitor')}/{path}", timeout=2) as answer:
         return json.load(answer)
 
 
 def replica_at(node: Node) -> Any:
     """Return what `node` itself knows of its copy of the stream, or None if it has none."""
-    accounts = monitor(node, "jsz?accounts=true&streams=true").get("account_details", ())
+    accounts = query_monitor(node, "jsz?accounts=true&streams=true").get("account_details", ())
     return next((it for account in accounts for it in account.get("stream_detail", ())), None)
 
 
-def leads(node: Node, replica: Any) -> bool:
+def is_leader(node: Node, replica: Any) -> bool:
     return len(node.members) == 1 or replica.get("cluster", {}).get("leader") == node.name
 
 
@@ -197,7 +197,7 @@ class Nats(Replicated):
     def ready(self, node: Node) -> None:
         # It fails until the cluster has a leader, and the node is current.  The full check can fail
         # for good because of a consumer that a read has abandoned.
-        monitor(node, "healthz?js-server-only=true")
+        query_monitor(node, "healthz?js-server-only=true")
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         # A new leader refuses to place replicas until the servers have told it their free space.
@@ -212,7 +212,7 @@ class Nats(Replicated):
             return None
         state = replica["state"]
         return Status(
-            role="leader" if leads(node, replica) else "follower",
+            role="leader" if is_leader(node, replica) else "follower",
             applied_index=state["last_seq"],
             # The leader gives each message its time; but a replica may skip one that was purged.
             digest=state["last_ts"] if state["messages"] == state["last_seq"] else None,
@@ -220,23 +220,23 @@ class Nats(Replicated):
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         replicas = [(node, replica) for node in nodes if (replica := replica_at(node))]
-        if sum(leads(node, replica) for node, replica in replicas) != 1:
+        if sum(is_leader(node, replica) for node, replica in replicas) != 1:
             return "the replicas do not agree on a leader"
-        held = {
+        states = {
             node.name: "{messages} messages up to {last_seq}".format_map(replica["state"])
             for node, replica in replicas
         }
-        return f"the replicas differ: {held}" if len({*held.values()}) > 1 else None
+        return f"the replicas differ: {states}" if len({*states.values()}) > 1 else None
 
     @fault
     async def step_down(self, node: Node) -> None:
         """The stream's leader hands over to another replica."""
-        await administer(node, "LEADER.STEPDOWN")
+        await stream_request(node, "LEADER.STEPDOWN")
 
     @fault
     async def purge(self, node: Node) -> None:
         """The markers of past reads are deleted, which leaves gaps all over the stream."""
-        await administer(node, "PURGE", filter="keys.*.marker")
+        await stream_request(node, "PURGE", filter="keys.*.marker")
 
     @fault
     async def back_up(self, node: Node) -> None:
@@ -244,7 +244,7 @@ class Nats(Replicated):
         async with await connect(node) as connection:
             chunks = await connection.subscribe(connection.new_inbox())
             await connection.flush()
-            await administer(node, "SNAPSHOT", deliver_subject=chunks.subject)
+            await stream_request(node, "SNAPSHOT", deliver_subject=chunks.subject)
             while (chunk := await chunks.next_msg(timeout=2)).data:
                 if chunk.reply:
                     await chunk.respond(b"")
@@ -254,7 +254,7 @@ class Nats(Replicated):
         """The node leaves the stream's peers, and a spare server takes its place."""
         if len(node.members) == count_replicas(node):
             raise RuntimeError("no server is spare; use --nodes 5")
-        await administer(node, "PEER.REMOVE", peer=node.name)
+        await stream_request(node, "PEER.REMOVE", peer=node.name)
 
 
 system = Nats()

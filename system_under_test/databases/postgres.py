@@ -38,7 +38,7 @@ from hearsay import (
     in_steps,
 )
 
-PROMISES = {
+GUARANTEES = {
     "read-committed": "read-committed",
     "repeatable-read": "strong-snapshot-isolation",
     "serializable": "serializable",
@@ -52,15 +52,15 @@ def open_connection(address: str, isolation: str = "read-committed") -> Any:
     return connection
 
 
-def ask(node: Node, statement: str, *arguments: object, seconds: int = 3) -> Any:
+def query(node: Node, statement: str, *arguments: object, timeout_s: int = 3) -> Any:
     """Execute one statement at this very node; return its first value, if it has one."""
     with psycopg.connect(
         host=node.host,
         port=node.port(),
         user="postgres",
         autocommit=True,
-        connect_timeout=seconds,
-        options=f"-c statement_timeout={seconds}s",
+        connect_timeout=timeout_s,
+        options=f"-c statement_timeout={timeout_s}s",
     ) as connection:
         cursor = connection.execute(statement, arguments)
         return cursor.fetchall()[0][0] if cursor.description else None
@@ -68,18 +68,18 @@ def ask(node: Node, statement: str, *arguments: object, seconds: int = 3) -> Any
 
 class Client:
     def __init__(self, node: Node, primary: str, isolation: str, reads: str) -> None:
-        self.writing = self.reading = self.connection = open_connection(primary, isolation)
-        self.own = node.name
+        self.writer = self.reader = self.connection = open_connection(primary, isolation)
+        self.node_name = node.name
         self.primary = next(name for name in node.members if node.address_of(name) == primary)
         if reads == "replica":  # Replicas do not support serializable transactions.
-            own = isolation.replace("serializable", "repeatable-read")
-            self.reading = open_connection(f"{node.host}:{node.port()}", own)
+            replica_isolation = isolation.replace("serializable", "repeatable-read")
+            self.reader = open_connection(f"{node.host}:{node.port()}", replica_isolation)
 
     def call(self, call: Call) -> Outcome:
         steps = call.micro if isinstance(call, Txn) else (call,)
         only_reads = all(isinstance(step, Read) for step in steps)
-        self.connection = self.reading if only_reads else self.writing
-        self.asked = self.primary if self.connection is self.writing else self.own
+        self.connection = self.reader if only_reads else self.writer
+        self.asked = self.primary if self.connection is self.writer else self.node_name
         with self.connection.transaction():
             return in_steps(call, self.step)
 
@@ -105,8 +105,8 @@ class Client:
         return None  # Only a read has an answer.
 
     def close(self) -> None:
-        self.writing.close()
-        self.reading.close()
+        self.writer.close()
+        self.reader.close()
 
 
 class Postgres(Replicated):
@@ -128,7 +128,7 @@ class Postgres(Replicated):
     def promises(self) -> str:
         if self.reads == "replica" and self.isolation != "read-committed":
             return "snapshot-isolation"
-        return PROMISES[self.isolation]
+        return GUARANTEES[self.isolation]
 
     @property
     def workloads(self) -> list[str]:  # type: ignore[override]
@@ -187,11 +187,11 @@ class Postgres(Replicated):
         return Client(node, self.primary_of(node), self.isolation, self.reads)
 
     def ready(self, node: Node) -> None:
-        ask(node, "select 1")
+        query(node, "select 1")
 
     def setup(self, nodes: Sequence[Node]) -> None:
         table = "kv (k text primary key, number bigint, list bigint[])"
-        ask(nodes[0], f"create table {table}", seconds=20)
+        query(nodes[0], f"create table {table}", timeout_s=20)
 
     def leader(self, nodes: Sequence[Node]) -> Node:
         return nodes[0]
@@ -199,31 +199,31 @@ class Postgres(Replicated):
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         """Say which replica lags behind the primary; return ``None`` if all have caught up."""
         primary, *replicas = nodes
-        written = ask(primary, "select pg_current_wal_flush_lsn()")
+        flush_lsn = query(primary, "select pg_current_wal_flush_lsn()")
         for replica in replicas:
-            if not ask(replica, "select pg_last_wal_replay_lsn() >= %s::pg_lsn", written):
+            if not query(replica, "select pg_last_wal_replay_lsn() >= %s::pg_lsn", flush_lsn):
                 return f"{replica.name} has not caught up with {primary.name}"
         return None
 
     @fault
     def checkpoint(self, node: Node) -> None:
         """The node writes all changed pages to disk."""
-        ask(node, "checkpoint")
+        query(node, "checkpoint")
 
     @fault(target="leader")
     def vacuum_full(self, node: Node) -> None:
         """The primary rewrites the table, and serves nobody meanwhile."""
-        ask(node, "vacuum full kv")
+        query(node, "vacuum full kv")
 
     @fault(target="leader")
     def reindex(self, node: Node) -> None:
         """The primary builds a new index of the keys, while clients go on."""
-        ask(node, "reindex table concurrently kv")
+        query(node, "reindex table concurrently kv")
 
     @fault(target="leader")
     def switch_wal(self, node: Node) -> None:
         """The primary begins a new file of its write-ahead log."""
-        ask(node, "select pg_switch_wal()")
+        query(node, "select pg_switch_wal()")
 
 
 system = Postgres()

@@ -18,15 +18,15 @@ import psycopg
 from hearsay import Call, Clients, Defaults, Node, Outcome
 from hearsay.system_under_test.databases import postgres
 
-HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
+SSL_REQUEST = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
 PROMOTE = "select case when pg_is_in_recovery() then pg_promote() else true end"
 
 
-def answers(address: str) -> bool:
+def is_reachable(address: str) -> bool:
     host, port = address.split(":")
     try:
         with socket.create_connection((host, int(port)), timeout=1) as connection:
-            connection.sendall(HELLO)
+            connection.sendall(SSL_REQUEST)
             return bool(connection.recv(1))
     except OSError:
         return False
@@ -68,32 +68,34 @@ class PostgresWithFailover(postgres.Postgres):
         return nodes[self.has_failed_over]
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        self.ended = Event()
+        self.stop_event = Event()
         self.watcher = Thread(target=self.watch, args=nodes, daemon=True)
         if len(nodes) != 2:
             raise ValueError("there must be a primary and one replica: use --nodes 2")
         super().setup(nodes)
         if self.synchronous:
-            postgres.ask(nodes[0], "alter system set synchronous_standby_names = '*'", seconds=20)
-            postgres.ask(nodes[0], "select pg_reload_conf()", seconds=20)
+            postgres.query(
+                nodes[0], "alter system set synchronous_standby_names = '*'", timeout_s=20
+            )
+            postgres.query(nodes[0], "select pg_reload_conf()", timeout_s=20)
         self.watcher.start()
 
     def watch(self, primary: Node, replica: Node) -> None:
-        is_decided = False
-        while not (self.has_failed_over or self.ended.wait(0.2)):
+        should_promote = False
+        while not (self.has_failed_over or self.stop_event.wait(0.2)):
             with suppress(psycopg.Error):  # The replica may be down, or die while it is promoted.
-                if is_decided:
-                    self.has_failed_over = postgres.ask(replica, PROMOTE)
-                elif not answers(replica.peers[primary.name]):
+                if should_promote:
+                    self.has_failed_over = postgres.query(replica, PROMOTE)
+                elif not is_reachable(replica.peers[primary.name]):
                     # On a busy machine, the primary may seem gone before the table has arrived.
-                    is_decided = postgres.ask(replica, "select to_regclass('kv') is not null")
+                    should_promote = postgres.query(replica, "select to_regclass('kv') is not null")
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         return None if self.has_failed_over else super().unsettled(nodes)
 
     def teardown(self, nodes: Sequence[Node]) -> None:
         del nodes
-        self.ended.set()
+        self.stop_event.set()
         if self.watcher.is_alive():
             self.watcher.join()
         self.has_failed_over = False  # The next run starts with the original primary.

@@ -90,9 +90,9 @@ class Server(ThreadingTCPServer):
         self.status: Status | None = None
         self.raft = SyncObj(me, members, SyncObjConf(**conf), consumers=[self.store])
         # Only the library's own thread sees an index and the state that belongs to it.
-        self.raft.addOnTickCallback(self.note_status)
+        self.raft.addOnTickCallback(self.update_status)
 
-    def note_status(self) -> None:
+    def update_status(self) -> None:
         state = self.raft.getStatus()
         self.status = Status(
             term=state["raft_term"],
@@ -102,13 +102,13 @@ class Server(ThreadingTCPServer):
             digest=self.store.digest,
         )
 
-    def answer(self, question: Call | str) -> object:
-        if question == "status":
+    def answer(self, request: Call | str) -> object:
+        if request == "status":
             return self.status
-        if question == "compact":
+        if request == "compact":
             return self.raft.forceLogCompaction()
         try:
-            return self.store.execute(question, sync=True, timeout=30)
+            return self.store.execute(request, sync=True, timeout=30)
         except SyncObjException as error:
             reason = REASONS.get(error.errorCode, error.errorCode)
             # DISCARDED says that another entry was committed in the place of this one.
@@ -121,13 +121,13 @@ class Handler(StreamRequestHandler):
     def handle(self) -> None:
         with suppress(EOFError, OSError, pickle.UnpicklingError):  # The client has left.
             while True:
-                question = pickle.load(self.rfile)  # noqa: S301  As the library does on its port.
-                self.wfile.write(pickle.dumps(self.server.answer(question)))
+                request = pickle.load(self.rfile)  # noqa: S301  As the library does on its port.
+                self.wfile.write(pickle.dumps(self.server.answer(request)))
 
 
 class Client:
-    def __init__(self, node: Node, seconds: float = 35) -> None:
-        self.connection = socket.create_connection((node.host, node.port()), seconds)
+    def __init__(self, node: Node, timeout_s: float = 35) -> None:
+        self.connection = socket.create_connection((node.host, node.port()), timeout_s)
 
     def call(self, call: Call | str) -> Any:
         self.connection.sendall(pickle.dumps(call))
@@ -140,12 +140,12 @@ class Client:
         self.connection.close()
 
 
-def ask(node: Node, question: Call | str) -> Any:
-    with closing(Client(node, seconds=2)) as client:
-        return client.call(question)
+def rpc(node: Node, request: Call | str) -> Any:
+    with closing(Client(node, timeout_s=2)) as client:
+        return client.call(request)
 
 
-def administer(node: Node, *command: str) -> Any:
+def admin_command(node: Node, *command: str) -> Any:
     """Send a command as the library's tool `syncobj_admin` does."""
     utility, peer = TcpUtility(timeout=3), f"{node.host}:{node.port('peer')}"
     for _ in range(50):  # A leader refuses while it is new, or while its successor lacks an entry.
@@ -163,7 +163,7 @@ def leader_of(nodes: Sequence[Node]) -> Node:
     terms = {}
     for node in nodes:
         with suppress(OSError):
-            if (status := ask(node, "status")) and status.role == "leader":
+            if (status := rpc(node, "status")) and status.role == "leader":
                 terms[status.term] = node
     if not terms:
         raise RuntimeError("no node leads")
@@ -208,34 +208,34 @@ class PySyncObj(Replicated, Reconfigurable):
         return Client(node)
 
     def ready(self, node: Node) -> bool:
-        return isinstance(ask(node, Read("ready")), Ok)
+        return isinstance(rpc(node, Read("ready")), Ok)
 
     def status(self, node: Node) -> Status | None:
-        status: Status | None = ask(node, "status")
+        status: Status | None = rpc(node, "status")
         return status
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         if not hasattr(SyncObj, "transferLeadership"):
             raise RuntimeError("this version of PySyncObj cannot transfer the leadership")
-        administer(leader_of(nodes), "transfer", address(node))
+        admin_command(leader_of(nodes), "transfer", address(node))
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         leader = leader_of(nodes)
         if leader == node:  # It refuses to remove itself.
             leader = next(other for other in nodes if other != node)
             self.transfer_leadership(leader, nodes)
-        administer(leader, "remove", address(node))
+        admin_command(leader, "remove", address(node))
 
     def add_node(self, node: Node, nodes: Sequence[Node]) -> None:
         leader = leader_of(nodes)
         partner = f"partner_node_status_server_{address(node)}"
-        if leader != node and partner not in administer(leader, "status"):
-            administer(leader, "add", address(node))
+        if leader != node and partner not in admin_command(leader, "status"):
+            admin_command(leader, "add", address(node))
 
     @fault
     def compact(self, node: Node) -> None:
         """The node takes a snapshot, and drops the log before it."""
-        ask(node, "compact")
+        rpc(node, "compact")
 
 
 system = PySyncObj()

@@ -71,14 +71,14 @@ class Client:
             if call.key not in self.declared:
                 self.declare(call.key)
             if isinstance(call, Dequeue):
-                return self.take(call.key)
+                return self.dequeue(call.key)
         except AMQPError as error:  # A message that we did not acknowledge returns to its queue.
             return Failed(repr(error))
         # This waits for the confirmation.  Even a rejected message may have been enqueued.
         self.channel.basic_publish("", call.key, str(call.element), PERSISTENT, mandatory=True)
         return Ok()
 
-    def take(self, queue: str) -> Ok:
+    def dequeue(self, queue: str) -> Ok:
         delivery, _, body = self.channel.basic_get(queue)
         if delivery is None:
             return Ok()
@@ -95,12 +95,12 @@ def find_erl() -> Path:
     return Path(find_program("erl", package="rabbitmq-server")).resolve()
 
 
-def evaluate(node: Node, expression: str, seconds: int = 2) -> str:
+def evaluate(node: Node, expression: str, timeout_s: int = 2) -> str:
     """Return the value of an Erlang expression on the node.  `rabbitmqctl` would start a VM."""
     answer = node.run(
         find_erl().with_name("erl_call"),
         *("-address", f"{node.host}:{node.port('erlang')}", "-c", COOKIE),
-        *("-R", "-timeout", seconds, "-e"),
+        *("-R", "-timeout", timeout_s, "-e"),
         stdin=f"{expression}.\n",
     ).strip()
     if not answer.startswith("{ok, "):
@@ -148,7 +148,7 @@ class RabbitMQ(Replicated, Reconfigurable):
         port = str(node.port("erlang"))
         return [
             str(find_erl()),
-            *(word for name, value in environment.items() for word in ("-env", name, str(value))),
+            *(arg for name, value in environment.items() for arg in ("-env", name, str(value))),
             *("+S", "1", "+SDio", "2", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"),
             *("+Q", "4096", "-noinput", "-sname", f"rabbit@{node.name}", "-setcookie", COOKIE),
             *("-kernel", "inet_dist_listen_min", port, "inet_dist_listen_max", port),
@@ -184,15 +184,15 @@ class RabbitMQ(Replicated, Reconfigurable):
         if self.queues == "mirrored":
             policy = '[{<<"ha-mode">>, <<"all">>}, {<<"ha-sync-mode">>, <<"automatic">>}]'
             arguments = f'<<"/">>, <<"mirror">>, <<".*">>, {policy}, 0, <<"queues">>, <<"guest">>'
-            evaluate(nodes[0], f"ok = rabbit_policy:set({arguments})", seconds=10)
+            evaluate(nodes[0], f"ok = rabbit_policy:set({arguments})", timeout_s=10)
         with closing(self.connect(nodes[0])) as client:
             client.declare(QUEUE)
 
     def status(self, node: Node) -> Status:
         if self.queues == "mirrored":
             queue = f'rabbit_amqqueue:lookup({{resource, <<"/">>, queue, <<"{QUEUE}">>}})'
-            leads = evaluate(node, f"{{ok, Q}} = {queue}, node(amqqueue:get_pid(Q)) =:= node()")
-            return Status(role="leader" if leads == "true" else "mirror")
+            is_leader = evaluate(node, f"{{ok, Q}} = {queue}, node(amqqueue:get_pid(Q)) =:= node()")
+            return Status(role="leader" if is_leader == "true" else "mirror")
         state = evaluate(
             node,
             f"""{{Role, Process}} = sys:get_state({RAFT_SERVER}, 1000),
@@ -207,25 +207,25 @@ class RabbitMQ(Replicated, Reconfigurable):
             if evaluate(node, "length(rabbit_nodes:all_running())") != str(len(nodes)):
                 return f"{node.name} is not in touch with all nodes"
         # A message that a dead connection holds would be missed by the last dequeues.
-        held = 'rabbit_amqqueue:info_all(<<"/">>, [messages_unacknowledged])'
-        if evaluate(nodes[0], f"lists:sum([N || [{{_, N}}] <- {held}])") != "0":
+        unacked = 'rabbit_amqqueue:info_all(<<"/">>, [messages_unacknowledged])'
+        if evaluate(nodes[0], f"lists:sum([N || [{{_, N}}] <- {unacked}])") != "0":
             return "some messages are neither acknowledged nor back in their queue"
         return None
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         del nodes
         server = f"{{{RAFT_SERVER}, node()}}"
-        evaluate(node, f"ok = ra:transfer_leadership({server}, {server})", seconds=5)
+        evaluate(node, f"ok = ra:transfer_leadership({server}, {server})", timeout_s=5)
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         """Delete the node's replica of the queue.  It still serves clients, through the others."""
         del nodes
-        evaluate(node, "[{_, {ok, _}} | _] = rabbit_quorum_queue:shrink_all(node())", seconds=10)
+        evaluate(node, "[{_, {ok, _}} | _] = rabbit_quorum_queue:shrink_all(node())", timeout_s=10)
 
     def add_node(self, node: Node, nodes: Sequence[Node]) -> None:
         del nodes
         grow = 'rabbit_quorum_queue:grow(node(), <<".*">>, <<".*">>, all)'
-        evaluate(node, f"[] = [Error || {{_, {{error, _, _}} = Error}} <- {grow}]", seconds=10)
+        evaluate(node, f"[] = [Error || {{_, {{error, _, _}} = Error}} <- {grow}]", timeout_s=10)
 
 
 system = RabbitMQ()

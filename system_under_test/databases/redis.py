@@ -58,8 +58,8 @@ class Client:
     def call(self, call: Call) -> Outcome:
         if isinstance(call, CompareAndSet):
             expected = "" if call.expected is None else call.expected
-            held = self.redis.eval(COMPARE_AND_SET, 1, call.key, expected, call.replacement)
-            return Ok(numbers(held))
+            old_value = self.redis.eval(COMPARE_AND_SET, 1, call.key, expected, call.replacement)
+            return Ok(parse_ints(old_value))
         steps = call.micro if isinstance(call, Txn) else (call,)
         transaction = self.redis.pipeline(transaction=True)
         transaction.set("asked", 1)  # This write makes a replica refuse the whole transaction.
@@ -76,13 +76,13 @@ class Client:
                 case _:
                     raise NotImplementedError(step)
         answers = zip(steps, transaction.execute()[1:], strict=True)
-        return Ok(*(numbers(answer) for step, answer in answers if isinstance(step, Read)))
+        return Ok(*(parse_ints(answer) for step, answer in answers if isinstance(step, Read)))
 
     def close(self) -> None:
         self.redis.close()
 
 
-def numbers(answer: Any) -> Any:
+def parse_ints(answer: Any) -> Any:
     """Convert Redis's text answer to an int or a list of ints; ``None`` stays ``None``."""
     if isinstance(answer, list):
         return list(map(int, answer))
@@ -148,7 +148,7 @@ class RedisWithSentinel(Replicated):
 
     def status(self, node: Node) -> Iterator[Status]:
         """Tell the node's role, so that faults find the master and reports show two at once."""
-        with direct(node) as server:
+        with connect_direct(node) as server:
             while True:
                 yield Status(role=server.info("replication")["role"])
 
@@ -156,15 +156,15 @@ class RedisWithSentinel(Replicated):
         """Say what is amiss, until all nodes follow one master and Sentinels know each other."""
         masters = 0
         for node in nodes:
-            with direct(node) as server, direct(node, "sentinel") as sentinel:
+            with connect_direct(node) as server, connect_direct(node, "sentinel") as sentinel:
                 replication = server.info("replication")
-                known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
+                sentinels = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
             if replication["role"] == "master":
                 masters += 1
             elif replication["master_link_status"] != "up":
                 return f"{node.name} does not replicate from its master"
-            if len(known) < len(nodes) - 1:
-                return f"the Sentinel of {node.name} knows only {len(known)} other Sentinels"
+            if len(sentinels) < len(nodes) - 1:
+                return f"the Sentinel of {node.name} knows only {len(sentinels)} other Sentinels"
         return None if masters == 1 else f"there are {masters} masters"
 
     # --- what operators do -----------------------------------------------------
@@ -172,23 +172,23 @@ class RedisWithSentinel(Replicated):
     @fault
     def rewrite_log(self, node: Node) -> None:
         """The node rewrites its append-only file in the background."""
-        with direct(node) as server:
+        with connect_direct(node) as server:
             server.bgrewriteaof()
 
     @fault
     def snapshot(self, node: Node) -> None:
         """The node saves a snapshot in the background."""
-        with direct(node) as server:
+        with connect_direct(node) as server:
             server.bgsave()
 
     @fault
     def fail_over(self, node: Node) -> None:
         """The node's Sentinel promotes a replica, without asking the master or other Sentinels."""
-        with direct(node, "sentinel") as sentinel:
+        with connect_direct(node, "sentinel") as sentinel:
             sentinel.execute_command("SENTINEL FAILOVER", "hearsay")
 
 
-def direct(node: Node, port: str = "redis") -> Any:
+def connect_direct(node: Node, port: str = "redis") -> Any:
     """Return a client of one of the node's two servers."""
     return redis.Redis(node.host, node.port(port), socket_timeout=1, retry=None)
 

@@ -73,25 +73,25 @@ class Client:
     def call(self, call: Call) -> Outcome:
         if not isinstance(call, Read | Write | Append | Add | CompareAndSet):
             raise NotImplementedError(call)
-        self.note_primary(call.key)
+        self.record_primary(call.key)
         outcome = self.execute(call)
-        self.note_primary(call.key)  # The driver may have followed a redirection.
+        self.record_primary(call.key)  # The driver may have followed a redirection.
         return outcome
 
-    def note_primary(self, key: str) -> None:
+    def record_primary(self, key: str) -> None:
         self.asked = self.names[self.cluster.get_node_from_key(key).name]
 
     def execute(self, call: Read | Write | Append | Add | CompareAndSet) -> Outcome:
         match call:
             case Read(key=key):
-                return Ok(numbers(self.cluster.eval(READ, 1, key)))
+                return Ok(parse_ints(self.cluster.eval(READ, 1, key)))
             case Write(key=key, value=value):
                 self.cluster.set(key, value)
             case Append(key=key, element=element) | Add(key=key, element=element):
                 self.cluster.rpush(key, element)
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
                 old = "" if expected is None else expected
-                return Ok(numbers(self.cluster.eval(COMPARE_AND_SET, 1, key, old, replacement)))
+                return Ok(parse_ints(self.cluster.eval(COMPARE_AND_SET, 1, key, old, replacement)))
         return Ok()
 
     def close(self) -> None:
@@ -99,7 +99,7 @@ class Client:
         self.idle.append(self.cluster)
 
 
-def numbers(answer: Any) -> Any:
+def parse_ints(answer: Any) -> Any:
     """Convert a text answer to an int or a list of ints; ``None`` stays ``None``."""
     if isinstance(answer, list):
         return list(map(int, answer))
@@ -155,7 +155,7 @@ class Cluster(Replicated):
         return Client(node, self._idle_drivers)
 
     def ready(self, node: Node) -> None:
-        with direct(node.host) as server:
+        with connect_direct(node.host) as server:
             server.ping()
 
     def setup(self, nodes: Sequence[Node]) -> None:
@@ -167,13 +167,13 @@ class Cluster(Replicated):
         )
 
     def status(self, node: Node) -> Iterator[Status]:
-        with direct(node.host) as server:
+        with connect_direct(node.host) as server:
             while True:
                 yield Status(role=server.info("replication")["role"])
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         for node in nodes:
-            with direct(node.host) as server:
+            with connect_direct(node.host) as server:
                 cluster = server.execute_command("CLUSTER INFO")
                 replication = server.info("replication")
             if cluster["cluster_state"] != "ok" or cluster["cluster_slots_ok"] != "16384":
@@ -187,55 +187,57 @@ class Cluster(Replicated):
     @fault
     def rewrite_log(self, node: Node) -> None:
         """The node rewrites its append-only file in the background."""
-        with direct(node.host) as server:
+        with connect_direct(node.host) as server:
             server.bgrewriteaof()
 
     @fault
     def fail_over(self, node: Node) -> str:
         """A replica in the node's shard catches up with its primary, and takes its place."""
-        with direct(primary_of(node)) as primary:
+        with connect_direct(primary_of(node)) as primary:
             replica = primary.info("replication").get("slave0")
         if replica is None:
             raise RuntimeError(f"the shard of {node.name} has no replica")
-        with direct(replica["ip"]) as server:
+        with connect_direct(replica["ip"]) as server:
             server.execute_command("CLUSTER FAILOVER")
         return f"the replica at {replica['ip']} was told to take over"
 
     @fault
     def migrate_slot(self, node: Node, nodes: Sequence[Node]) -> str:
         """The slot with the busiest key of the node's shard moves to the next shard."""
-        hosts, own = sorted(set(map(primary_of, nodes))), primary_of(node)
+        hosts, source_host = sorted(set(map(primary_of, nodes))), primary_of(node)
         with ExitStack() as stack:
-            primaries = {host: stack.enter_context(direct(host)) for host in hosts}
+            primaries = {host: stack.enter_context(connect_direct(host)) for host in hosts}
             # After a migration that broke off, two shards hold keys of a slot; that goes first.
             for host, server in primaries.items():
                 lines = server.execute_command("CLUSTER NODES")
-                for begun in lines[f"{host}:{PORT}"]["migrations"]:
-                    if begun["state"] == "migrating":
-                        (target,) = (at for at in lines if lines[at]["node_id"] == begun["node_id"])
-                        return migrate(int(begun["slot"]), host, target.partition(":")[0])
-            source = primaries[own]
+                for migration in lines[f"{host}:{PORT}"]["migrations"]:
+                    if migration["state"] == "migrating":
+                        (target,) = (
+                            at for at in lines if lines[at]["node_id"] == migration["node_id"]
+                        )
+                        return migrate(int(migration["slot"]), host, target.partition(":")[0])
+            source = primaries[source_host]
             if not (keys := source.keys()):
                 raise RuntimeError(f"the shard of {node.name} has no keys")
             busiest = min(keys, key=lambda key: source.object("idletime", key))
             slot = source.execute_command("CLUSTER KEYSLOT", busiest)
-        return migrate(slot, own, hosts[hosts.index(own) - 1])
+        return migrate(slot, source_host, hosts[hosts.index(source_host) - 1])
 
 
-def direct(host: str) -> Any:
+def connect_direct(host: str) -> Any:
     """Return a client of one server, which follows no redirection."""
     return Valkey(host, PORT, decode_responses=True, socket_timeout=1)
 
 
 def primary_of(node: Node) -> str:
     """Return the host of the primary in the shard of ``node``."""
-    with direct(node.host) as server:
+    with connect_direct(node.host) as server:
         return str(server.info("replication").get("master_host", node.host))
 
 
 def migrate(slot: int, source_host: str, target_host: str) -> str:
     """Move a slot by the steps that the documentation of CLUSTER SETSLOT gives."""
-    with direct(source_host) as source, direct(target_host) as target:
+    with connect_direct(source_host) as source, connect_direct(target_host) as target:
         source_id, target_id = (it.execute_command("CLUSTER MYID") for it in (source, target))
         target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source_id)
         source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target_id)

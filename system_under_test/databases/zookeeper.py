@@ -54,7 +54,7 @@ class Client:
             return Failed("not connected")
         match call:
             case Read(key=key) if self.has_sets:
-                self.catch_up()
+                self.read_barrier()
                 children = self.zk.get_children(key) if self.zk.exists(key) else ()
                 return Ok(tuple(sorted(map(int, children))))
             case Read(key=key):
@@ -64,15 +64,15 @@ class Client:
             case Write(key=key, value=value):
                 self.write(key, value, version=-1 if self.zk.exists(key) else None)
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
-                held, version = self.read(key)
-                if held == expected:
+                old_value, version = self.read(key)
+                if old_value == expected:
                     self.write(key, replacement, version)
-                return Ok(held)
+                return Ok(old_value)
             case _:
                 raise NotImplementedError(call)
         return Ok()
 
-    def catch_up(self) -> None:
+    def read_barrier(self) -> None:
         if self.reads == "after-write":
             self.zk.set(BARRIER, b"")
         elif self.reads == "after-sync":  # This asks no quorum, so a deposed leader may answer.
@@ -80,7 +80,7 @@ class Client:
 
     def read(self, key: str) -> tuple[Any, int | None]:
         """Return the value and its version, or twice `None` if there is no such znode."""
-        self.catch_up()
+        self.read_barrier()
         try:
             data, stat = self.zk.get(key)
         except NoNodeError:
@@ -109,7 +109,7 @@ def server_line(node: Node, name: str) -> str:
     return f"server.{server_id(name)}={quorum}:{node.port('election')};{node.port()}"
 
 
-def knows_itself(node: Node) -> bool:
+def is_in_own_config(node: Node) -> bool:
     """Return whether the node is a member by its own files, which ZooKeeper rewrites."""
     if node.starts == 0:
         return False
@@ -152,7 +152,7 @@ class ZooKeeper(Replicated, Reconfigurable):
         java = find_program("java", package="zookeeper")
         if not Path(self.jars.partition(":")[0].removesuffix("*")).exists():
             raise FileNotFoundError("ZooKeeper is not installed; try: apt install zookeeper")
-        if not knows_itself(node):  # A removed node refuses to start until it is listed again.
+        if not is_in_own_config(node):  # A removed node refuses to start until it is listed again.
             self.configure(node)
         return [
             java,

@@ -9,8 +9,11 @@ from hearsay.base.names import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, Stopped, ViolationCode
 from hearsay.system_under_test.gossip_raft.core.messages import ClientRequest, Message, Unavailable
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, Record
-from hearsay.system_under_test.gossip_raft.core.requests.admission import after_waiting, bytes_held
+from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, RecordEvents
+from hearsay.system_under_test.gossip_raft.core.requests.admission import (
+    deduct_queue_time,
+    payload_bytes,
+)
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     Entry,
@@ -61,9 +64,9 @@ class Host:
         self._effects: Iterator[Effect] = iter(())
         self._inbox_max = inbox_max
         self._inbox_bytes_max = inbox_bytes_max
-        self._arrived: list[tuple[Nanos, Message]] = []
-        self._arrived_bytes = 0
-        self._time_passed = False
+        self._inbox: list[tuple[Nanos, Message]] = []
+        self._inbox_bytes = 0
+        self._tick_pending = False
         self._persisting = False
         self._is_durable = False
         self._running = False
@@ -100,10 +103,10 @@ class Host:
             return
         now = self._clock.now()
         for message in messages:
-            if not self._persisting or self._has_room(message):
-                self._arrived.append((now, message))
+            if not self._persisting or self._reserve_inbox_space(message):
+                self._inbox.append((now, message))
             elif isinstance(message.body, ClientRequest):
-                self._network.send(_refusal_of(message, len(self._arrived)))
+                self._network.send(_overloaded_reply(message, len(self._inbox)))
         self._run(now)
 
     def finish(self, on_finished: Callable[[], None]) -> None:
@@ -120,18 +123,20 @@ class Host:
     def stop(self) -> None:
         """Stop the node immediately. Work in progress is dropped, as in a crash."""
         if self._node is not None:
-            self._end("shut down")
+            self._halt("shut down")
 
     # --- the loop --------------------------------------------------------------
 
-    def _has_room(self, message: Message) -> bool:
+    def _reserve_inbox_space(self, message: Message) -> bool:
         """Return whether ``message`` fits in the inbox, and if so, reserve its bytes there."""
-        held = self._arrived_bytes
-        size = bytes_held(message)
-        fits = held == 0 or size == 0 or held + size <= self._inbox_bytes_max
-        if not fits or len(self._arrived) >= self._inbox_max:
+        used_bytes = self._inbox_bytes
+        size_bytes = payload_bytes(message)
+        fits = (
+            used_bytes == 0 or size_bytes == 0 or used_bytes + size_bytes <= self._inbox_bytes_max
+        )
+        if not fits or len(self._inbox) >= self._inbox_max:
             return False
-        self._arrived_bytes += size
+        self._inbox_bytes += size_bytes
         return True
 
     def _run(self, now: Nanos | None = None) -> None:
@@ -144,20 +149,20 @@ class Host:
             return  # If a port called back at once, the running loop continues by itself.
         self._running = True
         try:
-            self._proceed(node, now)
+            self._run_loop(node, now)
         except InvariantViolation as violation:
             # Violations are caught only here: stop this node and report it; other nodes go on.
-            self._end(f"invariant violated: {violation}", violation.code)
+            self._halt(f"invariant violated: {violation}", violation.code)
             if self._on_stopped is not None:
                 self._on_stopped(violation)
         except BaseException as error:
             # Stop on any other error, too: a half-executed ``Ready`` must not be continued.
-            self._end(f"{type(error).__name__}: {error}")
+            self._halt(f"{type(error).__name__}: {error}")
             raise
         finally:
             self._running = False
 
-    def _proceed(self, node: Node, now: Nanos | None) -> None:
+    def _run_loop(self, node: Node, now: Nanos | None) -> None:
         """Carry out the node's effects and give it new input, until no effects or input remain."""
         while True:
             for effect in self._effects:
@@ -165,17 +170,17 @@ class Host:
                     case Message():
                         self._network.send(effect)
                     case Entry():
-                        node.apply(effect, stops=self._on_finished is not None)
-                    case Record(events=events):
+                        node.apply(effect, is_stopping=self._on_finished is not None)
+                    case RecordEvents(events=events):
                         self._recorder.record(events)
                         if self._is_durable:
                             # Tell the node only now, because the event ``Persisted`` must be
                             # recorded first (Ready, law 2).
                             self._is_durable = False
-                            node.persisted()
+                            node.on_persisted()
                     case Persist():
                         self._persisting = True
-                        self._storage.persist(effect, self._durable)
+                        self._storage.persist(effect, self._on_durable)
                         if self._persisting:
                             return
                     case _:
@@ -184,51 +189,51 @@ class Host:
                     return  # A port stopped this host.
             if self._idle:
                 if self._on_finished is not None:
-                    self._end("shut down")
+                    self._halt("shut down")
                     self._on_finished()
                     return
-                if not self._arrived and not self._time_passed:
+                if not self._inbox and not self._tick_pending:
                     return
-                self._take_in(node, self._clock.now() if now is None else now)
+                self._drain_inbox(node, self._clock.now() if now is None else now)
             now = None  # Effects take time, so the clock must be read again.
             ready = node.take_ready()
             self._effects = iter(ready.effects())
             self._idle = ready.is_last
             if self._idle and ready.wake_at != self._wake_at:
                 self._wake_at = ready.wake_at
-                self._clock.wake_at(ready.wake_at, self._wake)
+                self._clock.wake_at(ready.wake_at, self._on_timer)
 
-    def _take_in(self, node: Node, now: Nanos) -> None:
+    def _drain_inbox(self, node: Node, now: Nanos) -> None:
         """Pass the queued messages to the node, then call its ``tick`` if the timer has fired."""
-        if self._arrived:
-            arrived = self._arrived
-            self._arrived = []
-            self._arrived_bytes = 0
-            for arrival, message in arrived:
-                waited = now - arrival
-                node.step(after_waiting(message, waited) if waited else message, now)
-        if self._time_passed:
-            self._time_passed = False
+        if self._inbox:
+            inbox = self._inbox
+            self._inbox = []
+            self._inbox_bytes = 0
+            for arrived_at, message in inbox:
+                waited_ns = now - arrived_at
+                node.step(deduct_queue_time(message, waited_ns) if waited_ns else message, now)
+        if self._tick_pending:
+            self._tick_pending = False
             node.tick(now)
 
-    def _end(self, reason: str, violation: ViolationCode | None = None) -> None:
+    def _halt(self, reason: str, violation: ViolationCode | None = None) -> None:
         self._node = None
         self._recorder.record((Stopped(UNSTAMPED, reason=reason, violation=violation),))
 
-    def _durable(self) -> None:
+    def _on_durable(self) -> None:
         if self._node is not None:  # Otherwise the host was stopped during the sync.
             self._persisting = False
             self._is_durable = True
             self._run()
 
-    def _wake(self) -> None:
+    def _on_timer(self) -> None:
         self._wake_at = None
         if self._node is not None:
-            self._time_passed = True
+            self._tick_pending = True
             self._run()
 
 
-def _refusal_of(message: Message, waiting: int) -> Message:
+def _overloaded_reply(message: Message, waiting: int) -> Message:
     """Return an "overloaded" reply to a client; ``waiting`` is the number of queued messages.
 
     Unlike other replies, this one may be sent while a disk write is still under way, because it

@@ -19,12 +19,12 @@ class DamagedStorage(Exception):
     """The state on disk fails its checksums, so the node may have lost votes or entries.
 
     Attributes:
-        sound: The state that was read before the damaged part.
+        intact_state: The state that was read before the damaged part.
     """
 
-    def __init__(self, problem: str, sound: DurableState) -> None:
+    def __init__(self, problem: str, intact_state: DurableState) -> None:
         super().__init__(problem)
-        self.sound = sound
+        self.intact_state = intact_state
 
 
 class SyncFailed(Exception):
@@ -60,10 +60,10 @@ class Storage(Protocol):
                 rule 12).
         """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        """Write ``persist``, and call ``durable`` once all of it survives a power loss.
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        """Write ``persist``, and call ``on_durable`` once all of it survives a power loss.
 
-        The host does not call this again before ``durable`` was called. After an error ``durable``
+        The host does not call this again before ``on_durable`` was called. After an error ``on_durable``
         is never called and the node stops, because a failed fsync must not be retried.
 
         Raises:

@@ -16,9 +16,9 @@ from contextvars import Context, ContextVar
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from hearsay.system_under_test.processes.linux import NEW_NET, NEW_UTS, setns, unshare
+from hearsay.system_under_test.processes.linux import CLONE_NEWNET, CLONE_NEWUTS, setns, unshare
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
 HARNESS: Final = "hearsay"
 """The name of the host from which Hearsay asks its own questions; no fault hits its links."""
@@ -28,18 +28,18 @@ class Host:
     """A network namespace and a host name.
 
     Attributes:
-        network: The descriptor of the network namespace.
+        netns_fd: The descriptor of the network namespace.
     """
 
     def __init__(self, name: str) -> None:
         """Give ``name`` to the host on which this thread is."""
         socket.sethostname(name)
-        self.network: Final = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        self._name = os.open("/proc/thread-self/ns/uts", os.O_RDONLY)
+        self.netns_fd: Final = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        self._uts_fd = os.open("/proc/thread-self/ns/uts", os.O_RDONLY)
 
-    def neighbour(self, name: str) -> Host:
+    def create_sibling(self, name: str) -> Host:
         """Make a host without any connection; the thread ends up on this one."""
-        unshare(NEW_NET | NEW_UTS)
+        unshare(CLONE_NEWNET | CLONE_NEWUTS)
         try:
             return Host(name)
         finally:
@@ -47,42 +47,42 @@ class Host:
 
     def enter(self) -> None:
         """Move this thread here.  Hosts last as long as the process: threads may outlive a run."""
-        setns(self.network)
-        setns(self._name)
+        setns(self.netns_fd)
+        setns(self._uts_fd)
         _THREAD.host = self
 
 
 _THREAD: Final = threading.local()
-_WANTED: Final[ContextVar[Host | None]] = ContextVar("host", default=None)
+_CURRENT_HOST: Final[ContextVar[Host | None]] = ContextVar("host", default=None)
 
 
-def stay_on(host: Host) -> None:
-    """Let this task, and those that it starts, run on ``host`` outside of any ``on``."""
-    _WANTED.set(host)
-    _move()
+def set_host(host: Host) -> None:
+    """Let this task, and those that it starts, run on ``host`` outside of any ``on_host``."""
+    _CURRENT_HOST.set(host)
+    _enter_current_host()
 
 
 @contextmanager
-def on(host: Host | None) -> Iterator[None]:
+def on_host(host: Host | None) -> Iterator[None]:
     """Run the block, and the tasks that it starts, on ``host``; with ``None``, where it is.
 
     The block may ``await`` if its event loop is a ``HostLoop``.
     """
-    token = _WANTED.set(host or _WANTED.get())
+    token = _CURRENT_HOST.set(host or _CURRENT_HOST.get())
     try:
-        _move()
+        _enter_current_host()
         yield
     finally:
-        _WANTED.reset(token)
-        _move()
+        _CURRENT_HOST.reset(token)
+        _enter_current_host()
 
 
-def from_here(function: Callable[..., Answer]) -> Callable[..., Answer]:
+def bind_to_host(function: Callable[..., T]) -> Callable[..., T]:
     """Return ``function``, made to run on the caller's host, whichever thread calls it."""
-    host = _WANTED.get()
+    host = _CURRENT_HOST.get()
 
-    def call(*arguments: object) -> Answer:
-        with on(host):
+    def call(*arguments: object) -> T:
+        with on_host(host):
             return function(*arguments)
 
     return function if host is None else call
@@ -93,25 +93,25 @@ class HostLoop(asyncio.SelectorEventLoop):
 
     def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
         # Every step of a task goes through this method, with the task's context.
-        if (_WANTED.get() if context is None else context.get(_WANTED)) is not None:
-            callback = partial(_after_moving, callback)
+        if (_CURRENT_HOST.get() if context is None else context.get(_CURRENT_HOST)) is not None:
+            callback = partial(_call_on_host, callback)
         return super().call_soon(callback, *args, context=context)
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:  # type: ignore[override]
-        return super().run_in_executor(executor, from_here(func), *args)
+        return super().run_in_executor(executor, bind_to_host(func), *args)
 
 
-def run_in_host_loop(work: Coroutine[Any, Any, Answer]) -> Answer:
+def run_in_host_loop(work: Coroutine[Any, Any, T]) -> T:
     """Do what ``asyncio.run`` does, in a new ``HostLoop``."""
     with asyncio.Runner(loop_factory=HostLoop) as runner:
         return runner.run(work)
 
 
-def _after_moving(callback: Callable[..., object], *arguments: object) -> None:
-    _move()
+def _call_on_host(callback: Callable[..., object], *arguments: object) -> None:
+    _enter_current_host()
     callback(*arguments)
 
 
-def _move() -> None:
-    if (host := _WANTED.get()) is not None and host is not getattr(_THREAD, "host", None):
+def _enter_current_host() -> None:
+    if (host := _CURRENT_HOST.get()) is not None and host is not getattr(_THREAD, "host", None):
         host.enter()

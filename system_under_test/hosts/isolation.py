@@ -31,18 +31,24 @@ from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 
 from hearsay.base.errors import EnvironmentFailure, HearsayError
 from hearsay.system_under_test.processes import linux
-from hearsay.system_under_test.processes.child import describe
+from hearsay.system_under_test.processes.child import describe_exit
 from hearsay.system_under_test.processes.own import die_with_parent
 
-Answer = TypeVar("Answer")
-Tell: TypeAlias = Callable[[Any], None]
+T = TypeVar("T")
+Notify: TypeAlias = Callable[[Any], None]
 
 _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
-_NAMESPACES: Final = linux.NEW_NET | linux.NEW_UTS | linux.NEW_MOUNT | linux.NEW_PID | linux.NEW_IPC
+_NAMESPACES: Final = (
+    linux.CLONE_NEWNET
+    | linux.CLONE_NEWUTS
+    | linux.CLONE_NEWNS
+    | linux.CLONE_NEWPID
+    | linux.CLONE_NEWIPC
+)
 _PR_SET_DUMPABLE: Final = 4
-_NEWS, _ANSWER, _ERROR = range(3)
+_EVENT, _RESULT, _ERROR = range(3)
 _IS_WORKER: Final = threading.Event()
-_KILLED: Final = 128
+_SIGNAL_EXIT_BASE: Final = 128
 """As in shells, an exit code that is this much more than a signal's number stands for it."""
 
 
@@ -50,8 +56,8 @@ class ThreadsInChild(EnvironmentFailure):
     """A forked child has several threads after all, so it cannot make namespaces."""
 
 
-def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Answer:
-    """Return ``work(tell)``, called in new namespaces; ``hear`` gets here what it tells there.
+def call_in_namespaces(work: Callable[[Notify], T], on_event: Notify = lambda _: None) -> T:
+    """Return ``work(tell)``, called in new namespaces; ``on_event`` gets here what it tells there.
 
     ``work`` has no network, and gets the SIGINT and SIGTERM of this process.  What it changes in
     memory is lost.  Nothing that it has started is left once its answer is here.
@@ -62,42 +68,42 @@ def isolated(work: Callable[[Tell], Answer], hear: Tell = lambda _: None) -> Ans
         BaseException: Whatever ``work`` raised.
     """
     try:
-        return _call(work, hear)
+        return _fork_and_wait(work, on_event)
     except ThreadsInChild:  # gRPC counts a closed channel as open until it is freed.
         gc.unfreeze()
         gc.collect()
-    return _call(work, hear)
+    return _fork_and_wait(work, on_event)
 
 
-def _call(work: Callable[[Tell], Answer], hear: Tell) -> Answer:
+def _fork_and_wait(work: Callable[[Notify], T], on_event: Notify) -> T:
     ours, theirs = Pipe()
     flush_output()
     with ours:
         with theirs:
-            keeper = _fork(partial(_keep, os.getpid(), work, theirs), theirs)
+            child = _fork(partial(_unshare_main, os.getpid(), work, theirs), theirs)
         last: tuple[int, Any] | None = None
         try:
             with _forwarding_signals(ours) as forwarded, suppress(EOFError, ConnectionResetError):
-                while (message := ours.recv())[0] == _NEWS:
-                    hear(message[1])
+                while (message := ours.recv())[0] == _EVENT:
+                    on_event(message[1])
                 last = message
         finally:
             if last is None:
-                os.kill(keeper, signal.SIGKILL)
-            code = os.waitstatus_to_exitcode(os.waitpid(keeper, 0)[1])
+                os.kill(child, signal.SIGKILL)
+            code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     if last is not None:
         kind, content = last
         if kind == _ERROR:
             raise content
-        return cast("Answer", content)
-    status = _KILLED - code if code > _KILLED else code
+        return cast("T", content)
+    status = _SIGNAL_EXIT_BASE - code if code > _SIGNAL_EXIT_BASE else code
     if -status in forwarded:  # It was meant for this process, and would have ended it.
         signal.raise_signal(-status)
-    raise EnvironmentFailure(f"the process that makes the run {describe(status)}")
+    raise EnvironmentFailure(f"the process that makes the run {describe_exit(status)}")
 
 
 def is_isolated() -> bool:
-    """Return whether this is a worker of ``isolated``."""
+    """Return whether this is a worker of ``call_in_namespaces``."""
     return _IS_WORKER.is_set()
 
 
@@ -106,10 +112,10 @@ def _forwarding_signals(worker: Connection) -> Iterator[set[int]]:
     """Send SIGINT and SIGTERM to ``worker`` instead of handling them; yield those that came."""
     forwarded: set[int] = set()
 
-    def forward(number: int) -> None:
-        forwarded.add(number)
+    def forward(signum: int) -> None:
+        forwarded.add(signum)
         with suppress(OSError):  # The worker has ended.
-            worker.send(number)
+            worker.send(signum)
 
     with handling_signals(forward):
         yield forwarded
@@ -119,12 +125,12 @@ def _forwarding_signals(worker: Connection) -> Iterator[set[int]]:
 def handling_signals(handle: Callable[[int], object]) -> Iterator[None]:
     """Let SIGINT and SIGTERM call ``handle`` with their number, if this is the main thread."""
     numbers = _SIGNALS if threading.current_thread() is threading.main_thread() else ()
-    before = {it: signal.signal(it, lambda number, _: handle(number)) for it in numbers}
+    before = {it: signal.signal(it, lambda signum, _: handle(signum)) for it in numbers}
     try:
         yield
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler or signal.SIG_DFL)
+        for signum, handler in before.items():
+            signal.signal(signum, handler or signal.SIG_DFL)
 
 
 def _fork(main: Callable[[], int], caller: Connection) -> int:
@@ -137,29 +143,29 @@ def _fork(main: Callable[[], int], caller: Connection) -> int:
     try:
         code = main()
     except BaseException as error:  # noqa: BLE001  The caller raises it again.
-        caller.send((_ERROR, portable(error)))
+        caller.send((_ERROR, picklable_error(error)))
     finally:
         os._exit(code)
 
 
-def _keep(parent: int, work: Callable[[Tell], object], caller: Connection) -> int:
+def _unshare_main(parent: int, work: Callable[[Notify], object], caller: Connection) -> int:
     os.setsid()  # Or Ctrl-C would come twice: from the terminal, and from the caller.
     signal.set_wakeup_fd(-1)
-    drop_connections(but=caller.fileno())
+    drop_connections(keep=caller.fileno())
     _enter_namespaces()
     die_with_parent(parent)
-    keeper = linux.pidfd_open(os.getpid())
-    return _reap_until(_fork(partial(_be_first, keeper, work, caller), caller))
+    pidfd = linux.pidfd_open(os.getpid())
+    return _reap_until(_fork(partial(_init_main, pidfd, work, caller), caller))
 
 
-def drop_connections(*, but: int) -> None:
+def drop_connections(*, keep: int) -> None:
     """Let go of the caller's sockets and pipes, which could not be closed while we hold them."""
-    with Path(os.devnull).open("r+b") as nothing:
-        for number in {int(path.name) for path in Path("/proc/self/fd").iterdir()} - {0, 1, 2, but}:
+    with Path(os.devnull).open("r+b") as devnull:
+        for fd in {int(path.name) for path in Path("/proc/self/fd").iterdir()} - {0, 1, 2, keep}:
             with suppress(OSError):  # It was the descriptor of the listing itself.
-                if stat.S_IFMT(os.fstat(number).st_mode) in (stat.S_IFSOCK, stat.S_IFIFO):
+                if stat.S_IFMT(os.fstat(fd).st_mode) in (stat.S_IFSOCK, stat.S_IFIFO):
                     # Objects still refer to the number, so it must not be given out again.
-                    os.dup2(nothing.fileno(), number, inheritable=False)
+                    os.dup2(devnull.fileno(), fd, inheritable=False)
 
 
 def _enter_namespaces() -> None:
@@ -173,22 +179,24 @@ def _enter_namespaces() -> None:
     if user == 0:  # In a user namespace, root could not become ``System.user``.
         linux.unshare(_NAMESPACES)
     else:  # We get every capability there, but stay who we are: some databases refuse root.
-        linux.unshare(_NAMESPACES | linux.NEW_USER)
+        linux.unshare(_NAMESPACES | linux.CLONE_NEWUSER)
         linux.call_libc("prctl", _PR_SET_DUMPABLE, 1)  # After setuid, these files would be root's.
         Path("/proc/self/setgroups").write_text("deny")
         Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
         Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
-    linux.mount("none", "/", flags=linux.ALL_PRIVATE)  # Or root's mounts would reach the machine.
+    linux.mount(
+        "none", "/", flags=linux.MS_REC_PRIVATE
+    )  # Or root's mounts would reach the machine.
 
 
-def _be_first(keeper: int, work: Callable[[Tell], object], caller: Connection) -> int:
+def _init_main(parent_pidfd: int, work: Callable[[Notify], object], caller: Connection) -> int:
     die_with_parent(0)  # A parent outside has this number here, whether it lives or not.
     ended = select.poll()
-    ended.register(keeper, select.POLLIN)
+    ended.register(parent_pidfd, select.POLLIN)
     if ended.poll(0):
         return 1
-    linux.mount("proc", "/proc", "proc", linux.INERT)
-    return _reap_until(_fork(partial(_work, work, caller), caller))
+    linux.mount("proc", "/proc", "proc", linux.MS_NOSUID_NODEV_NOEXEC)
+    return _reap_until(_fork(partial(_worker_main, work, caller), caller))
 
 
 def _reap_until(child: int) -> int:
@@ -196,21 +204,21 @@ def _reap_until(child: int) -> int:
     while (ended := os.wait())[0] != child:
         pass
     code = os.waitstatus_to_exitcode(ended[1])
-    return code if code >= 0 else _KILLED - code
+    return code if code >= 0 else _SIGNAL_EXIT_BASE - code
 
 
-def _work(work: Callable[[Tell], object], caller: Connection) -> int:
+def _worker_main(work: Callable[[Notify], object], caller: Connection) -> int:
     _IS_WORKER.set()
-    threading.Thread(target=_obey, args=(caller,), name="signals", daemon=True).start()
+    threading.Thread(target=_receive_signals, args=(caller,), name="signals", daemon=True).start()
     try:
-        answer = work(lambda news: caller.send((_NEWS, news)))
+        result = work(lambda event: caller.send((_EVENT, event)))
     finally:
         flush_output()
-    caller.send((_ANSWER, answer))
+    caller.send((_RESULT, result))
     return 0
 
 
-def _obey(caller: Connection) -> NoReturn:
+def _receive_signals(caller: Connection) -> NoReturn:
     """Give the main thread the signals that ``caller`` forwards; exit when it hangs up."""
     try:
         while True:
@@ -225,7 +233,7 @@ def flush_output() -> None:
             stream.flush()
 
 
-def portable(error: BaseException) -> BaseException:
+def picklable_error(error: BaseException) -> BaseException:
     """Return ``error`` in a form that can be sent; an unforeseen one notes its traceback."""
     try:
         ForkingPickler.dumps(error)

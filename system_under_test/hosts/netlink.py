@@ -11,65 +11,78 @@ import socket
 import struct
 from typing import Final
 
-_NEW_LINK, _NEW_ADDRESS, _NEW_ROUTE = 16, 20, 24
-_ACKNOWLEDGED_REQUEST, _CREATE = 0x5, 0x600
-_UP, _NO_ARP = 0x1, 0x80
-_MAC, _NAME, _KIND_AND_DATA, _NAMESPACE = 1, 3, 18, 28  # The attributes of a link.
-_KIND, _DATA, _PEER = 1, 2, 1
-_LOCAL = 2  # An attribute of an address.
-_DESTINATION, _THROUGH = 1, 4  # The attributes of a route.
-_MAIN_TABLE = 254
-_STATIC = 4
-_ON_LINK = 253
-_UNICAST = 1
+_RTM_NEWLINK, _RTM_NEWADDR, _RTM_NEWROUTE = 16, 20, 24
+_NLM_F_REQUEST_ACK, _NLM_F_CREATE_EXCL = 0x5, 0x600
+_IFF_UP, _IFF_NOARP = 0x1, 0x80
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_LINKINFO, _IFLA_NET_NS_FD = (
+    1,
+    3,
+    18,
+    28,
+)  # The attributes of a link.
+_IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER = 1, 2, 1
+_IFA_LOCAL = 2  # An attribute of an address.
+_RTA_DST, _RTA_OIF = 1, 4  # The attributes of a route.
+_RT_TABLE_MAIN = 254
+_RTPROT_STATIC = 4
+_RT_SCOPE_LINK = 253
+_RTN_UNICAST = 1
 
-_STATE, _DORMANT = 16, b"\5"
-_FLAGS: Final = struct.Struct("16sH22x")
-_GET_FLAGS, _RUNNING = 0x8913, 0x40
-_ONE_MAC: Final = bytes.fromhex("020000000001")
+_IFLA_OPERSTATE, _IF_OPER_DORMANT = 16, b"\5"
+_IFREQ: Final = struct.Struct("16sH22x")
+_SIOCGIFFLAGS, _IFF_RUNNING = 0x8913, 0x40
+_SHARED_MAC: Final = bytes.fromhex("020000000001")
 """All interfaces have this address and do without ARP, so any of them accepts any frame."""
 
 
-def add_cable(name: str, far_name: str, far_namespace: int) -> None:
+def add_veth(name: str, peer_name: str, peer_netns_fd: int) -> None:
     """Make a veth pair, with its far end in the network namespace of that descriptor."""
-    mac = _attribute(_MAC, _ONE_MAC)
-    there = _attribute(_NAMESPACE, struct.pack("=I", far_namespace))
-    peer = _attribute(_PEER, _link(far_name, _NO_ARP) + mac + there)
-    veth = _attribute(_KIND_AND_DATA, _attribute(_KIND, b"veth") + _attribute(_DATA, peer))
-    dormant = _attribute(_STATE, _DORMANT)  # In an unknown state it would count as running.
-    _request(_NEW_LINK, _link(name, _NO_ARP) + mac + dormant + veth, _CREATE)
+    mac = _attribute(_IFLA_ADDRESS, _SHARED_MAC)
+    netns = _attribute(_IFLA_NET_NS_FD, struct.pack("=I", peer_netns_fd))
+    peer = _attribute(_VETH_INFO_PEER, _ifinfomsg(peer_name, _IFF_NOARP) + mac + netns)
+    veth = _attribute(
+        _IFLA_LINKINFO, _attribute(_IFLA_INFO_KIND, b"veth") + _attribute(_IFLA_INFO_DATA, peer)
+    )
+    dormant = _attribute(
+        _IFLA_OPERSTATE, _IF_OPER_DORMANT
+    )  # In an unknown state it would count as running.
+    _request(_RTM_NEWLINK, _ifinfomsg(name, _IFF_NOARP) + mac + dormant + veth, _NLM_F_CREATE_EXCL)
 
 
 def bring_up(name: str) -> None:
-    _request(_NEW_LINK, _link(name, _UP))
+    _request(_RTM_NEWLINK, _ifinfomsg(name, _IFF_UP))
 
 
 def await_carrier(name: str) -> None:
     """Wait until an interface sends: the kernel notices in the background that its peer is up."""
-    request = _FLAGS.pack(name.encode(), 0)
+    request = _IFREQ.pack(name.encode(), 0)
     with socket.socket() as any_socket:
-        while not _FLAGS.unpack(fcntl.ioctl(any_socket, _GET_FLAGS, request))[1] & _RUNNING:
+        while not _IFREQ.unpack(fcntl.ioctl(any_socket, _SIOCGIFFLAGS, request))[1] & _IFF_RUNNING:
             os.sched_yield()
 
 
 def add_address(name: str, address: str, prefix_bits: int) -> None:
     """Give an interface an IPv4 address, and with it a route to its subnet."""
     head = struct.pack("=BBxxI", socket.AF_INET, prefix_bits, socket.if_nametoindex(name))
-    _request(_NEW_ADDRESS, head + _attribute(_LOCAL, socket.inet_aton(address)), _CREATE)
-
-
-def add_route(name: str, reaches: str, prefix_bits: int) -> None:
-    """Send the packets for ``reaches``/``prefix_bits`` through an interface."""
-    kind = _MAIN_TABLE, _STATIC, _ON_LINK, _UNICAST
-    head = struct.pack("=BBxx4B4x", socket.AF_INET, prefix_bits, *kind)
-    through = _attribute(_THROUGH, struct.pack("=I", socket.if_nametoindex(name)))
     _request(
-        _NEW_ROUTE, head + _attribute(_DESTINATION, socket.inet_aton(reaches)) + through, _CREATE
+        _RTM_NEWADDR, head + _attribute(_IFA_LOCAL, socket.inet_aton(address)), _NLM_F_CREATE_EXCL
     )
 
 
-def _link(name: str, flags: int) -> bytes:
-    return struct.pack("=8xII", flags, flags) + _attribute(_NAME, name.encode() + b"\0")
+def add_route(name: str, destination: str, prefix_bits: int) -> None:
+    """Send the packets for ``destination``/``prefix_bits`` through an interface."""
+    kind = _RT_TABLE_MAIN, _RTPROT_STATIC, _RT_SCOPE_LINK, _RTN_UNICAST
+    head = struct.pack("=BBxx4B4x", socket.AF_INET, prefix_bits, *kind)
+    interface = _attribute(_RTA_OIF, struct.pack("=I", socket.if_nametoindex(name)))
+    _request(
+        _RTM_NEWROUTE,
+        head + _attribute(_RTA_DST, socket.inet_aton(destination)) + interface,
+        _NLM_F_CREATE_EXCL,
+    )
+
+
+def _ifinfomsg(name: str, flags: int) -> bytes:
+    return struct.pack("=8xII", flags, flags) + _attribute(_IFLA_IFNAME, name.encode() + b"\0")
 
 
 def _attribute(kind: int, data: bytes) -> bytes:
@@ -77,9 +90,9 @@ def _attribute(kind: int, data: bytes) -> bytes:
 
 
 def _request(kind: int, body: bytes, flags: int = 0) -> None:
-    header = struct.pack("=IHH8x", 16 + len(body), kind, _ACKNOWLEDGED_REQUEST | flags)
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.send(header + body)
-        (status,) = struct.unpack_from("=i", kernel.recv(1 << 13), len(header))
+    header = struct.pack("=IHH8x", 16 + len(body), kind, _NLM_F_REQUEST_ACK | flags)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
+        netlink.send(header + body)
+        (status,) = struct.unpack_from("=i", netlink.recv(1 << 13), len(header))
     if status:
         raise OSError(-status, os.strerror(-status))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 
-class Holds:
+class StartHolds:
     """The reasons for which nodes must not be started, such as the faults that have killed them.
 
     A node starts only when its last reason is lifted, so undoing one fault cannot undo another.

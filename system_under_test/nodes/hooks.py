@@ -13,24 +13,24 @@ from dataclasses import dataclass
 
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.processes.child import ChildProcess, Death
+from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
 
 
 @dataclass(frozen=True, slots=True)
-class Launch:
+class LaunchOptions:
     """More options for ``launcher``, and the descriptors that they name."""
 
     arguments: Sequence[str] = ()
     descriptors: Sequence[int] = ()
 
 
-class Attachment:
+class NodeHooks:
     """Something that takes part in the life of every node.  By default it does nothing."""
 
     def prepare(self, node: Node) -> None:
         """Get ready for a node that Hearsay runs, just before its first start."""
 
-    async def rest(self, node: NodeId) -> None:
+    async def on_stop(self, node: NodeId) -> None:
         """Note that ``node`` is down, and that others may now touch its files."""
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
@@ -39,12 +39,12 @@ class Attachment:
         await start()
 
     @asynccontextmanager
-    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[Launch]:
+    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[LaunchOptions]:
         """Surround the launch of a new process for ``node``, and add to it."""
         del node, process
-        yield Launch()
+        yield LaunchOptions()
 
-    def explains(self, death: Death) -> bool:
+    def handle_exit(self, death: UnexpectedExit) -> bool:
         """Return whether an exit that nobody has asked for is no crash, and deal with it then."""
         del death
         return False

@@ -19,14 +19,14 @@ class _Position(NamedTuple):
     since: Nanos
 
 
-class Lag:
+class LagTracker:
     """Follows the indexes in the statuses of a run.  A node that never gives one need not."""
 
     def __init__(self) -> None:
         self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
         self._highest = dict.fromkeys(_FIELDS, 0)
-        self._goals: dict[str, int] = {}
-        self._heard_since_healing: set[str] = set()
+        self._targets: dict[str, int] = {}
+        self._polled_since_healing: set[str] = set()
 
     def record(self, poll: StatusPoll) -> None:
         for name, positions in self._positions.items():
@@ -34,32 +34,32 @@ class Lag:
             known = positions.get(poll.node)
             if value is None:
                 continue
-            self._heard_since_healing.add(poll.node)
+            self._polled_since_healing.add(poll.node)
             if known is None or known.value != value:
                 positions[poll.node] = _Position(value, poll.answered)
                 self._highest[name] = max(self._highest[name], value)
 
     def record_healing(self) -> None:
         """Fix the goals.  Later entries do not count: followers may learn of them only later."""
-        self._goals = dict(self._highest)
-        self._heard_since_healing.clear()
+        self._targets = dict(self._highest)
+        self._polled_since_healing.clear()
 
     def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
         """Return a ``Wait`` for each of ``members`` that is behind; none before healing."""
         return list({wait.node: wait for wait in self._waits(members, leader)}.values())
 
     def _waits(self, members: Collection[str], leader: str | None) -> Iterator[Wait]:
-        for name, highest in self._goals.items():
+        for name, highest in self._targets.items():
             positions = {node: it for node, it in self._positions[name].items() if node in members}
             ahead = [positions[leader]] if leader in positions else positions.values()
             # A deposed leader may have had entries that are gone; other checkers judge that.
-            goal = min(highest, max((it.value for it in ahead), default=0))
+            target = min(highest, max((it.value for it in ahead), default=0))
             for node, (value, since) in sorted(positions.items()):
-                if value < goal:
+                if value < target:
                     reason = (
                         f"has been at {name.replace('_', ' ')} {value} since {since / 1e9:.3f} s,"
-                        f" but the leader had reached {goal} at healing"
+                        f" but the leader had reached {target} at healing"
                     )
-                    if node not in self._heard_since_healing:
+                    if node not in self._polled_since_healing:
                         reason += "; since then its status() was too slow, failed or had no index"
                     yield Wait(node, (), reason, lags_since=since)

@@ -26,17 +26,17 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.hand_over import sign_off, submit
+from hearsay.system_under_test.processes.hand_over import install_filter, send_final_call
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
 from hearsay.system_under_test.processes.own import (
     LOG_PREFIX,
-    adopt_orphans,
+    become_subreaper,
     die_with_parent,
-    say,
-    say_ready,
+    notify_parent,
+    notify_ready,
 )
-from hearsay.system_under_test.processes.ports import takes_datagrams
-from hearsay.system_under_test.processes.users import as_user
+from hearsay.system_under_test.processes.ports import is_udp_bound
+from hearsay.system_under_test.processes.users import subprocess_user_args
 
 POLL_INTERVAL_MS: Final = 20
 POLLS_PER_UDP_POLL: Final = 10
@@ -45,7 +45,7 @@ CONNECT_TIMEOUT_S: Final = 1.0
 
 IPC_RMID: Final = 0
 
-CANNOT: Final = f"{LOG_PREFIX} the launcher failed:"
+FAILURE_PREFIX: Final = f"{LOG_PREFIX} the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
 
 
@@ -62,87 +62,87 @@ def main() -> None:
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
     try:
-        harness_end = pidfd_open(options.parent)
-        guard = os.getpid()
-        older = _unused_segments()
-        adopt_orphans()
+        harness_pidfd = pidfd_open(options.parent)
+        launcher_pid = os.getpid()
+        old_segments = _unused_shm_segments()
+        become_subreaper()
         if options.supervisor is not None:
-            submit(options.supervisor, options.filter)
-        if (program := os.fork()) == 0:
-            _become_program(options, guard)
+            install_filter(options.supervisor, options.filter)
+        if (program_pid := os.fork()) == 0:
+            _exec_program(options, launcher_pid)
         try:
             for pipe in options.pipes:  # They must end with the program.
                 os.close(pipe)
-            _watch(program, harness_end, options.listens)
+            _watch(program_pid, harness_pidfd, options.listens)
         finally:
-            status = _sweep(program)
+            status = _kill_and_reap(program_pid)
         if options.supervisor is not None:
-            sign_off()
-        for segment, creator in _unused_segments() - older:
-            if creator == program:
+            send_final_call()
+        for segment, creator in _unused_shm_segments() - old_segments:
+            if creator == program_pid:
                 with contextlib.suppress(OSError):
                     call_libc("shmctl", segment, IPC_RMID, 0)
     except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
-        sys.exit(f"{CANNOT} {options.command[0]}: {error}")
-    _end_with(status)
+        sys.exit(f"{FAILURE_PREFIX} {options.command[0]}: {error}")
+    _exit_with(status)
 
 
-def _become_program(options: argparse.Namespace, guard: int) -> NoReturn:
+def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
     os.setsid()  # A script that signals its whole process group must not hit the guard.
-    adopt_orphans()  # While it lives, its daemons stay below it, and are paused with it.
+    become_subreaper()  # While it lives, its daemons stay below it, and are paused with it.
     os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
-    for standard, pipe in enumerate(options.pipes):
-        os.dup2(pipe, standard)
+    for fd, pipe in enumerate(options.pipes):
+        os.dup2(pipe, fd)
         os.close(pipe)
     os.chdir(options.directory)
     environment = {**os.environ, **options.environment}
     if options.user is not None:
-        account = as_user(options.user)
+        account = subprocess_user_args(options.user)
         os.setgroups(account["extra_groups"])
         os.setgid(account["group"])
         os.setuid(account["user"])
-        own = ("HOME", "USER", "LOGNAME", "TMPDIR")
-        environment |= {name: account["env"][name] for name in own}
-    die_with_parent(guard)  # Only now: changing the user clears the parent-death signal.
+        user_variables = ("HOME", "USER", "LOGNAME", "TMPDIR")
+        environment |= {name: account["env"][name] for name in user_variables}
+    die_with_parent(launcher_pid)  # Only now: changing the user clears the parent-death signal.
     os.execvpe(options.command[0], options.command, environment)  # noqa: S606  The user's own.
 
 
-def _watch(program: int, harness_end: int, listens: str) -> None:
-    """Wait until the program or the harness ends; report when ``listens`` accepts connections."""
-    host, _, port = listens.rpartition(":")
+def _watch(program_pid: int, harness_pidfd: int, address: str) -> None:
+    """Wait until the program or the harness ends; report when ``address`` accepts connections."""
+    host, _, port = address.rpartition(":")
     poll = select.poll()
-    poll.register(pidfd_open(program), select.POLLIN)
-    poll.register(harness_end, select.POLLIN)
+    poll.register(pidfd_open(program_pid), select.POLLIN)
+    poll.register(harness_pidfd, select.POLLIN)
     with contextlib.suppress(OSError):  # The harness has ended, and its supervisor with it.
-        say(pid=program)
+        notify_parent(pid=program_pid)
         for count in itertools.count(1):
             if poll.poll(POLL_INTERVAL_MS):
                 return
-            if _is_served((host, int(port)), or_udp=count % POLLS_PER_UDP_POLL == 0):
+            if _is_listening((host, int(port)), or_udp=count % POLLS_PER_UDP_POLL == 0):
                 break
-        say_ready()
+        notify_ready()
         poll.poll()
 
 
-def _is_served(address: tuple[str, int], *, or_udp: bool) -> bool:
+def _is_listening(address: tuple[str, int], *, or_udp: bool) -> bool:
     try:
         socket.create_connection(address, timeout=CONNECT_TIMEOUT_S).close()
     except OSError:
-        return or_udp and takes_datagrams(*address)
+        return or_udp and is_udp_bound(*address)
     return True
 
 
-def _sweep(program: int) -> int:
+def _kill_and_reap(program_pid: int) -> int:
     """Kill the program and all its descendants; return its exit status, negative for a signal."""
-    os.kill(program, signal.SIGKILL)
-    status = os.waitpid(program, 0)[1]
+    os.kill(program_pid, signal.SIGKILL)
+    status = os.waitpid(program_pid, 0)[1]
     killed = set[int]()
     with contextlib.suppress(ChildProcessError):  # Each survivor is, or has as ancestor, a child.
         while True:
             if not os.waitpid(-1, os.WNOHANG)[0]:
-                left = tree.living(os.getpid())[1:]
-                tree.end(left)
-                killed.update(process.pid for process in left)
+                survivors = tree.list_tree(os.getpid())[1:]
+                tree.kill_all(survivors)
+                killed.update(process.pid for process in survivors)
     if killed and not status:
         sys.stderr.write(
             f"{LOG_PREFIX} the node's command ended, so what it had started was killed (processes"
@@ -152,7 +152,7 @@ def _sweep(program: int) -> int:
     return os.waitstatus_to_exitcode(status)
 
 
-def _unused_segments() -> set[tuple[int, int]]:
+def _unused_shm_segments() -> set[tuple[int, int]]:
     """Return the ID and the creator of each piece of System V shared memory that nobody uses.
 
     It would outlast its users until the machine restarts, and a machine has only 4,096 segments.
@@ -168,7 +168,7 @@ def _unused_segments() -> set[tuple[int, int]]:
     }
 
 
-def _end_with(status: int) -> NoReturn:
+def _exit_with(status: int) -> NoReturn:
     """Exit with the code ``status``, or die of the signal ``-status``."""
     if status < 0:
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

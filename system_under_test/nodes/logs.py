@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.cluster.log_lines import message_of, without_numbers
+from hearsay.histories.cluster.log_lines import message_of, normalize_line
 
-LINE_MAX: Final = 500
+LINE_MAX_CHARS: Final = 500
 """A reported log line is cut to this many characters."""
 ALARMS_MAX: Final = 1_000
 """A run reports at most this many different lines."""
@@ -32,7 +32,7 @@ class LogFollower:
         """Follow ``logs``, which maps node names to files; these need not exist yet."""
         self.listeners: Final[list[Callable[[LoggedLine], None]]] = []
         self._logs = logs
-        self._read = dict.fromkeys(logs, 0)
+        self._offsets = dict.fromkeys(logs, 0)
 
     def catch_up(self, *nodes: str) -> None:
         """Read the lines that were completed since the last call, of ``nodes`` or else of all."""
@@ -54,12 +54,12 @@ class LogFollower:
     def _new_lines(self, node: str) -> list[str]:
         try:
             with self._logs[node].open("rb") as file:
-                file.seek(self._read[node])
+                file.seek(self._offsets[node])
                 added = file.read()
         except FileNotFoundError:
             return []
         complete = added[: added.rfind(b"\n") + 1]
-        self._read[node] += len(complete)
+        self._offsets[node] += len(complete)
         return complete.decode("utf-8", "replace").splitlines()
 
 
@@ -72,7 +72,7 @@ class Alarm:
     pattern: str
 
 
-class LogWatch:
+class AlarmScanner:
     """Scans the nodes' logs for regular expressions, and reports each line once per node.
 
     Lines that differ only in their numbers count as one.
@@ -82,7 +82,7 @@ class LogWatch:
         """Watch for lines that match one of ``patterns``."""
         self._logs = logs
         self._patterns = tuple(map(re.compile, patterns))
-        self._found: dict[tuple[str, str], Alarm] = {}
+        self._pending: dict[tuple[str, str], Alarm] = {}
         self._reported: set[tuple[str, str]] = set()
         if self._patterns:
             logs.listeners.append(self._scan)
@@ -90,25 +90,25 @@ class LogWatch:
     def skip(self, node: str, *, unless: re.Pattern[str]) -> None:
         """Discard the new alarms of ``node``, except those whose lines match ``unless``."""
         self._logs.catch_up(node)
-        self._found = {
+        self._pending = {
             key: alarm
-            for key, alarm in self._found.items()
+            for key, alarm in self._pending.items()
             if alarm.node != node or unless.search(alarm.line)
         }
 
-    def look(self) -> Iterator[Alarm]:
+    def new_alarms(self) -> Iterator[Alarm]:
         """Yield an alarm for each new log line that matches a pattern, once per node and line."""
         self._logs.catch_up()
-        for key in tuple(self._found):
+        for key in tuple(self._pending):
             self._reported.add(key)
-            yield self._found.pop(key)
+            yield self._pending.pop(key)
 
     def _scan(self, line: LoggedLine) -> None:
         for pattern in self._patterns:
-            if pattern.search(line.text) and len(self._reported) + len(self._found) < ALARMS_MAX:
-                message = message_of(line.text)[:LINE_MAX]
+            if pattern.search(line.text) and len(self._reported) + len(self._pending) < ALARMS_MAX:
+                message = message_of(line.text)[:LINE_MAX_CHARS]
                 # JSON that is cut short could not be decoded later.
-                text = line.text if len(line.text) <= LINE_MAX else message
+                text = line.text if len(line.text) <= LINE_MAX_CHARS else message
                 alarm = Alarm(node=line.node, line=text, pattern=pattern.pattern)
-                if (key := (line.node, without_numbers(message))) not in self._reported:
-                    self._found.setdefault(key, alarm)
+                if (key := (line.node, normalize_line(message))) not in self._reported:
+                    self._pending.setdefault(key, alarm)

@@ -1,6 +1,6 @@
 """Start, kill and pause the nodes of a system, and tell how each one is.
 
-``Nodes`` knows nothing of faults.  What must take part in a node's life is an ``Attachment``.
+``Nodes`` knows nothing of faults.  What must take part in a node's life is an ``NodeHooks``.
 """
 
 from __future__ import annotations
@@ -25,49 +25,49 @@ from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
 from hearsay.base.errors import BadOption
-from hearsay.base.files import writing
+from hearsay.base.files import wrap_os_errors
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
-from hearsay.base.tasks import all_of, first_of
+from hearsay.base.tasks import wait_all, wait_first
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.formats.traces import RESTART
-from hearsay.system_under_test.hosts.host import HARNESS, Host, on
-from hearsay.system_under_test.node import OUTPUT, Node
+from hearsay.histories.formats.traces import RESTART_MARKER
+from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
+from hearsay.system_under_test.node import LOG_FILE, Node
 from hearsay.system_under_test.nodes import launcher
-from hearsay.system_under_test.nodes.holds import Holds
-from hearsay.system_under_test.nodes.hooks import Attachment
-from hearsay.system_under_test.nodes.polling import Polling
-from hearsay.system_under_test.processes.child import ChildProcess, Death
-from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
+from hearsay.system_under_test.nodes.holds import StartHolds
+from hearsay.system_under_test.nodes.hooks import NodeHooks
+from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.processes.errors import NotReady, ProcessControlError, ProcessFailed
 from hearsay.system_under_test.processes.ports import (
     OUT_OF_RESOURCES,
-    takes_datagrams,
+    is_udp_bound,
 )
-from hearsay.system_under_test.processes.users import seeing_files_as
+from hearsay.system_under_test.processes.users import fs_credentials
 from hearsay.system_under_test.system import Command, overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
-TRACE: Final = "HEARSAY_TRACE"
+TRACE_ENV_VAR: Final = "HEARSAY_TRACE"
 """The variable of a node's environment that holds ``Node.trace``."""
 
 POLL_INTERVAL_S: Final = 0.1
 READY_INTERVAL_S: Final = 0.5
 """The seconds between two calls of ``System.ready`` for a node that does not listen."""
 
-CONNECT_MAX_S: Final = 2.0
-SILENCE_MAX_S: Final = 5.0
+CONNECT_TIMEOUT_S: Final = 2.0
+PORT_CLOSE_TIMEOUT_S: Final = 5.0
 """Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
 
-HANG_UP_MAX_S: Final = 1.0
+HANG_UP_TIMEOUT_S: Final = 1.0
 """The seconds in which a forwarded port closes a connection if no node is behind it."""
 
-LONE_START_MAX_S: Final = 5.0
+DEGRADED_START_WAIT_S: Final = 5.0
 """The seconds to wait for a restart while another node is down; it then goes on by itself."""
 
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
-DeathWatch: TypeAlias = Callable[[str, str, tuple[str, ...], int | str | None], None]
+CrashCallback: TypeAlias = Callable[[str, str, tuple[str, ...], int | str | None], None]
 """A callback for a node's death; it gets the node, the cause in words, last lines, exit status."""
 
 
@@ -102,7 +102,7 @@ class _Member:
     state: State
     process: ChildProcess | None = None
     first_command: Command | None = None
-    start: asyncio.Task[None] | None = None
+    start_task: asyncio.Task[None] | None = None
     has_died: bool = False
 
     @property
@@ -111,10 +111,10 @@ class _Member:
         return self.state is not State.DOWN if self.process is None else self.process.running
 
     @property
-    def is_awake(self) -> bool:
+    def is_active(self) -> bool:
         return self.running and self.state in (State.STARTING, State.SERVING)
 
-    def change(self, change: _Change) -> None:
+    def transition(self, change: _Change) -> None:
         self.state = _TRANSITIONS[self.state].get(change, self.state)
 
 
@@ -123,48 +123,48 @@ class Nodes:
 
     Attributes:
         holds: The reasons for which nodes must not be started.
-        attachments: They are asked in this order; the first one's ``start`` surrounds the others'.
+        hooks: They are asked in this order; the first one's ``start`` surrounds the others'.
         on_death: Is told of each crash, while the run lasts.
         on_start: Is told of each new process, before that is ready.
         on_starting: Is told when a node restarts by itself, and when any start is over.
-        hurry: While it is set, ``start`` returns at once, and the nodes go on starting.
-        patience_s: The least time limit for coming back after a fault.
+        skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
+        restart_timeout_min_s: The least time limit for coming back after a fault.
         is_set_up: True once the first start is over.
-        recovers_alone: If true, clients are kept from a system of one node until it is ready again.
+        blocks_clients_until_ready: If true, clients are kept from a system of one node until it is ready again.
             Writes that queue up meanwhile would overtake reads, and so hide what a crash has lost.
     """
 
     def __init__(
         self,
         guarded: GuardedSystem,
-        polling: Polling,
+        polling: Poller,
         host: Callable[[str], Host | None],
-        neighbours: Callable[[Node], Sequence[Node]],
+        view_of: Callable[[Node], Sequence[Node]],
     ) -> None:
-        """``host`` finds a host by name; ``neighbours`` gives all nodes as one node sees them."""
+        """``host`` finds a host by name; ``view_of`` gives all nodes as one node sees them."""
         self.guarded: Final = guarded
-        self.holds: Final = Holds()
-        self.attachments: Sequence[Attachment] = ()
-        self.on_death: DeathWatch | None = None
+        self.holds: Final = StartHolds()
+        self.hooks: Sequence[NodeHooks] = ()
+        self.on_death: CrashCallback | None = None
         self.on_start: Callable[[NodeId], None] = lambda _: None
         self.on_starting: Callable[[], None] = lambda: None
-        self.hurry: Final = asyncio.Event()
-        self.patience_s = 0.0
+        self.skip_start_wait: Final = asyncio.Event()
+        self.restart_timeout_min_s = 0.0
         self.is_set_up = False
-        self.recovers_alone = False
+        self.blocks_clients_until_ready = False
         self._polling = polling
         self._host = host
-        self._neighbours = neighbours
+        self._view_of = view_of
         self._members: dict[str, _Member] = {}
         self._bootstrap: asyncio.Task[None] | None = None
-        self._early_death: Death | None = None
+        self._early_death: UnexpectedExit | None = None
 
     async def add(self, nodes: Sequence[Node]) -> None:
         """Ask the system how to run or reach each of ``nodes``, without starting them."""
         self._members = {node.name: _Member(node, State.DOWN) for node in nodes}
-        await all_of(map(self._describe, self._members.values()))
+        await wait_all(map(self._prepare, self._members.values()))
 
-    async def _describe(self, member: _Member) -> None:
+    async def _prepare(self, member: _Member) -> None:
         node = member.node
         name = NodeId(member.node.name)
         node.directory.mkdir(parents=True)
@@ -174,28 +174,28 @@ class Nodes:
             ports = {next(iter(node.ports)): port}
             prefix = f"{node.directory.parents[1].name}-"
             member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
-            member.change("launch")
+            member.transition("launch")
             return
         if node.user is not None:
-            _hand_over(node, node.user)
-        member.first_command = await self.guarded.command(node, self._neighbours(node))
+            _chown_files(node, node.user)
+        member.first_command = await self.guarded.command(node, self._view_of(node))
         options = ["--listens", f"{node.host}:{node.port()}", "--directory", str(node.directory)]
         options += [] if node.user is None else ["--user", node.user]
-        log = node.directory / OUTPUT
-        member.process = ChildProcess(name, launcher.__name__, options, log, self._died)
+        log = node.directory / LOG_FILE
+        member.process = ChildProcess(name, launcher.__name__, options, log, self._on_exit)
         member.process.on_start = lambda: self.on_start(name)
         if overrides(self.guarded.system, "ready"):
-            member.process.until_ready = partial(self._until_ready, name)
-        for attachment in self.attachments:
-            attachment.prepare(node)
+            member.process.wait_until_ready = partial(self._wait_until_ready, name)
+        for hook in self.hooks:
+            hook.prepare(node)
 
-    async def stop_starting(self) -> None:
+    async def cancel_starts(self) -> None:
         """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
         await asyncio.gather(*map(_cancel_start, self._members.values()), return_exceptions=True)
         if self._bootstrap is not None:
             await asyncio.gather(self._bootstrap, return_exceptions=True)
         if self.is_set_up:
-            await all_of(map(self._release, self._members.values()))
+            await wait_all(map(self._release, self._members.values()))
 
     async def _release(self, member: _Member) -> None:
         with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
@@ -207,7 +207,7 @@ class Nodes:
         """Kill all processes that Hearsay has started, and remove the traces that stayed empty."""
         members = self._members.values()
         try:
-            await all_of(each.process.kill() for each in members if each.process is not None)
+            await wait_all(each.process.kill() for each in members if each.process is not None)
         finally:
             for member in members:
                 with suppress(OSError):
@@ -224,28 +224,30 @@ class Nodes:
     def all(self) -> tuple[Node, ...]:
         return tuple(member.node for member in self._members.values())
 
-    def runs(self, name: str) -> bool:
+    def is_running(self, name: str) -> bool:
         return name in self._members and self._members[name].running
 
-    def is_awake(self, name: str) -> bool:
-        return self._members[name].is_awake
+    def is_active(self, name: str) -> bool:
+        return self._members[name].is_active
 
-    def serves(self, name: str) -> bool:
+    def is_serving(self, name: str) -> bool:
         return self._members[name].state in (State.SERVING, State.PAUSED)
 
     def is_up(self, node: NodeId) -> bool:
-        return self.runs(node) or node in self.starting()
+        return self.is_running(node) or node in self.starting()
 
-    def dead_for_good(self) -> Collection[NodeId]:
+    def crashed(self) -> Collection[NodeId]:
         """Return the nodes that have died by themselves, and have not been started since."""
         return [NodeId(name) for name, it in self._members.items() if it.has_died]
 
     def starting(self) -> Collection[NodeId]:
         return [
-            NodeId(name) for name, it in self._members.items() if it.start and not it.start.done()
+            NodeId(name)
+            for name, it in self._members.items()
+            if it.start_task and not it.start_task.done()
         ]
 
-    def processes(self) -> dict[str, int]:
+    def root_pids(self) -> dict[str, int]:
         """Map each running node that Hearsay started to the ID of its top-level process."""
         return {
             name: member.process.pid
@@ -253,99 +255,101 @@ class Nodes:
             if member.process is not None and member.process.running
         }
 
-    def shows_leader(self) -> bool:
+    def reports_leader(self) -> bool:
         """Return whether ``leader`` would name the leader, if there is one."""
         return overrides(self.guarded.system, "leader") or self._polling.knows_roles()
 
     async def leader(self) -> NodeId | None:
         if not overrides(self.guarded.system, "leader"):
             return self._polling.leader()
-        named = await self.guarded.leader(self.all)
-        if named and named not in self._members:
+        leader = await self.guarded.leader(self.all)
+        if leader and leader not in self._members:
             names = ", ".join(self._members)
-            self.guarded.blame(f"leader() returned {named!r}; the nodes are {names}")
-        return NodeId(named) if named in self._members else None
+            self.guarded.report_user_error(f"leader() returned {leader!r}; the nodes are {names}")
+        return NodeId(leader) if leader in self._members else None
 
     async def sources(self) -> Mapping[NodeId, NodeId]:
         return await self.guarded.sources(self.all)
 
-    async def unready(self, node: NodeId) -> str | None:
+    async def not_ready_reason(self, node: NodeId) -> str | None:
         """Return why ``node`` is not ready for calls; ``None`` if it is."""
         if not overrides(self.guarded.system, "ready"):
-            return await self._unconnected(node)
-        if not self.runs(node):
+            return await self._not_listening_reason(node)
+        if not self.is_running(node):
             return "it is not running"
         try:
-            return await self.guarded.unready(self[node])
+            return await self.guarded.not_ready_reason(self[node])
         except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
             return str(error)
 
-    async def _until_ready(self, node: NodeId) -> None:
+    async def _wait_until_ready(self, node: NodeId) -> None:
         await pause(READY_INTERVAL_S)
-        while not self.is_awake(node) or await self.unready(node) is not None:
+        while not self.is_active(node) or await self.not_ready_reason(node) is not None:
             await pause(READY_INTERVAL_S)
 
-    async def _unstarted(self, node: NodeId) -> str | None:
+    async def _not_started_reason(self, node: NodeId) -> str | None:
         """Return why ``node`` neither listens nor is ready: a standby may never listen."""
-        return await self._unconnected(node) and await self.unready(node)
+        return await self._not_listening_reason(node) and await self.not_ready_reason(node)
 
     async def wait_for(
-        self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
+        self, node: NodeId, probe: Callable[[NodeId], Awaitable[str | None]], timeout_s: float
     ) -> None:
-        """Wait for ``obstacle(node)`` to be ``None``; raise ``NotReady`` after ``seconds``."""
-        over = loop_deadline(seconds)
-        while (problem := await obstacle(node)) is not None:
+        """Wait for ``probe(node)`` to be ``None``; raise ``NotReady`` after ``timeout_s``."""
+        expired = loop_deadline(timeout_s)
+        while (problem := await probe(node)) is not None:
             self.require_no_early_death()
-            self.guarded.check()
-            if over():
-                late = f"{node} was not ready within {seconds:g} s: {problem}"
-                raise NotReady(late + self._see_log(node))
+            self.guarded.raise_user_error()
+            if expired():
+                message = f"{node} was not ready within {timeout_s:g} s: {problem}"
+                raise NotReady(message + self._log_hint(node))
             await pause(POLL_INTERVAL_S)
 
-    async def _unconnected(self, node: NodeId) -> str | None:
+    async def _not_listening_reason(self, node: NodeId) -> str | None:
         """Return why the first port of ``node`` is not open, or ``None`` if it is."""
-        at = self[node]
+        info = self[node]
         try:
-            with on(self._host(HARNESS)):
-                async with asyncio.timeout(CONNECT_MAX_S):
-                    _, writer = await asyncio.open_connection(at.host, at.port())
+            with on_host(self._host(HARNESS)):
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                    _, writer = await asyncio.open_connection(info.host, info.port())
         except OSError as error:
             if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
                 raise
-            with on(host := self._host(node)):
+            with on_host(host := self._host(node)):
                 # On loopback any program may have this UDP port, so it cannot disprove a kill.
-                is_own = host is not None or node in self.processes()
-                if is_own and takes_datagrams(at.host, at.port()):
+                is_own = host is not None or node in self.root_pids()
+                if is_own and is_udp_bound(info.host, info.port()):
                     return None
-            why = f": {error}" if str(error) else ""
-            return f"nothing listens on {at.host}:{at.port()}{why}"
+            reason = f": {error}" if str(error) else ""
+            return f"nothing listens on {info.host}:{info.port()}{reason}"
         writer.close()
         return None
 
     # --- stopping and pausing --------------------------------------------------
 
     async def kill(self, *nodes: NodeId) -> None:
-        """Kill ``nodes`` side by side; raise ``OutOfControl`` or ``UserCodeFailed`` if not."""
-        await all_of(map(self._kill, nodes))
+        """Kill ``nodes`` side by side; raise ``ProcessControlError`` or ``UserCodeFailed`` if not."""
+        await wait_all(map(self._kill, nodes))
 
     async def _kill(self, node: NodeId) -> None:
         await _cancel_start(self._members[node])
-        await self.end_process(node)
+        await self.kill_process(node)
 
-    async def end_process(self, node: NodeId) -> None:
+    async def kill_process(self, node: NodeId) -> None:
         """Kill the present process of ``node``, but not the start that may have launched it."""
         member = self._members[node]
         self._polling.end(node)
         was_running = member.running
-        member.change("end")  # Beforehand: a kill that fails may have ended the node all the same.
+        member.transition(
+            "end"
+        )  # Beforehand: a kill that fails may have ended the node all the same.
         if overrides(self.guarded.system, "kill") and was_running:
             if member.process is not None:
-                member.process.may_end()
-            await self.guarded.order("kill", member.node)
+                member.process.expect_exit()
+            await self.guarded.control("kill", member.node)
         if member.process is not None:
             await member.process.kill()
-        await self._rest(node)
-        await self._require_silence(node)
+        await self._notify_stopped(node)
+        await self._wait_for_port_closed(node)
 
     async def terminate(self, node: NodeId) -> None:
         member = self._members[node]
@@ -353,35 +357,35 @@ class Nodes:
         await _cancel_start(member)
         self._polling.end(node)
         await member.process.terminate()
-        member.change("end")
-        await self._require_silence(node)
+        member.transition("end")
+        await self._wait_for_port_closed(node)
 
-    async def _rest(self, node: NodeId) -> None:
-        for attachment in self.attachments:
-            await attachment.rest(node)
+    async def _notify_stopped(self, node: NodeId) -> None:
+        for hook in self.hooks:
+            await hook.on_stop(node)
 
-    async def _require_silence(self, node: NodeId) -> None:
+    async def _wait_for_port_closed(self, node: NodeId) -> None:
         """Wait until nothing listens on the port of a node that was killed.
 
         Raises:
-            OutOfControl: The port stays open, so the kill has not really ended the node.
+            ProcessControlError: The port stays open, so the kill has not really ended the node.
         """
-        over = loop_deadline(SILENCE_MAX_S)
-        at = self[node]
+        expired = loop_deadline(PORT_CLOSE_TIMEOUT_S)
+        info = self[node]
         runs_elsewhere = self._members[node].process is None
-        while await self._unconnected(node) is None:
-            if runs_elsewhere and await _hangs_up(at):
+        while await self._not_listening_reason(node) is None:
+            if runs_elsewhere and await _hangs_up(info):
                 return
-            if over():
-                must = (
+            if expired():
+                advice = (
                     "kill() must really end the node"
                     if overrides(self.guarded.system, "kill")
                     else "System.command must run the node itself, and not ask a service or a"
                     " container to start it"
                 )
-                raise OutOfControl(
-                    f"{node} was killed, but something still listens on {at.host}:{at.port()};"
-                    f" {must}"
+                raise ProcessControlError(
+                    f"{node} was killed, but something still listens on {info.host}:{info.port()};"
+                    f" {advice}"
                 )
             await pause(POLL_INTERVAL_S)
 
@@ -390,9 +394,9 @@ class Nodes:
         member = self._members[node]
         if not member.running:
             raise ProcessFailed(f"{node} is not running")
-        member.change("pause")
+        member.transition("pause")
         if overrides(self.guarded.system, "pause"):
-            await self.guarded.order("pause", member.node)
+            await self.guarded.control("pause", member.node)
         elif member.process is not None:
             await member.process.pause()
 
@@ -400,9 +404,9 @@ class Nodes:
         member = self._members[node]
         if member.state not in (State.PAUSED, State.PAUSED_STARTING):
             return
-        member.change("resume")
+        member.transition("resume")
         if overrides(self.guarded.system, "resume"):
-            await self.guarded.order("resume", member.node)
+            await self.guarded.control("resume", member.node)
         elif member.process is not None and member.process.running:
             member.process.resume()
 
@@ -417,25 +421,27 @@ class Nodes:
         Raises:
             ProcessFailed: A node does not start.
         """
-        if not (free := [node for node in nodes if node not in self.holds]):
+        if not (startable := [node for node in nodes if node not in self.holds]):
             return
         self._bootstrap_after_outage()
-        starts = [self._begin_start(node) for node in free]
+        starts = [self._begin_start(node) for node in startable]
         # A node may not listen before the others run.  One that stays down is restarted by a later
         # step of the nemesis, which must therefore not wait for this one.
-        is_lone = not all(self.is_up(NodeId(name)) for name in self._members)
-        timeout = LONE_START_MAX_S if is_lone else None
+        is_degraded = not all(self.is_up(NodeId(name)) for name in self._members)
+        timeout_s = DEGRADED_START_WAIT_S if is_degraded else None
         # At the first start, the others may be waiting for a node that has failed.
-        until = asyncio.ALL_COMPLETED if self.is_set_up else asyncio.FIRST_EXCEPTION
+        return_when = asyncio.ALL_COMPLETED if self.is_set_up else asyncio.FIRST_EXCEPTION
         try:
-            await self._unless_hurried(asyncio.wait(starts, timeout=timeout, return_when=until))
+            await self._wait_unless_skipped(
+                asyncio.wait(starts, timeout=timeout_s, return_when=return_when)
+            )
         finally:
             for start in (start for start in starts if not start.done()):
                 start.add_done_callback(_report_error)
         # A start is cancelled if a crash point has killed its node meanwhile.
         await asyncio.gather(*(it for it in starts if it.done() and not it.cancelled()))
-        if self.is_set_up and len(self._members) == 1 and not self.recovers_alone:
-            await self._unless_hurried(self._await_recovery(*free))
+        if self.is_set_up and len(self._members) == 1 and not self.blocks_clients_until_ready:
+            await self._wait_unless_skipped(self._await_recovery(*startable))
 
     def restart(self, node: NodeId) -> bool:
         """Let ``node`` start by itself, unless it is held or the run is over; return if it does."""
@@ -446,164 +452,164 @@ class Nodes:
 
     def _begin_start(self, node: NodeId) -> asyncio.Task[None]:
         member = self._members[node]
-        if member.start is None or member.start.done():
-            member.start = asyncio.create_task(self._start(node))
-            member.start.add_done_callback(lambda _: self.on_starting())
-        return member.start
+        if member.start_task is None or member.start_task.done():
+            member.start_task = asyncio.create_task(self._start(node))
+            member.start_task.add_done_callback(lambda _: self.on_starting())
+        return member.start_task
 
-    async def _unless_hurried(self, waiting: Coroutine[Any, Any, object]) -> None:
-        """Await ``waiting``, but give it up as soon as ``hurry`` is set."""
+    async def _wait_unless_skipped(self, waiting: Coroutine[Any, Any, object]) -> None:
+        """Await ``waiting``, but give it up as soon as ``skip_start_wait`` is set."""
         if not overrides(self.guarded.system, "command"):
             await waiting  # A fault could not interrupt the user's ``start``.
             return
-        await first_of(waiting, self.hurry.wait())
+        await wait_first(waiting, self.skip_start_wait.wait())
 
     async def _await_recovery(self, node: NodeId) -> None:
-        over = loop_deadline(RECOVERY_MAX_S)
-        while self.runs(node) and await self.unready(node) and not over():
+        expired = loop_deadline(RECOVERY_MAX_S)
+        while self.is_running(node) and await self.not_ready_reason(node) and not expired():
             await pause(POLL_INTERVAL_S)
 
     def _bootstrap_after_outage(self) -> None:
         """Begin ``System.bootstrap`` if no node runs or starts; each start waits for its end."""
 
         async def bootstrap() -> None:
-            await all_of(self._rest(NodeId(name)) for name in self._members)
+            await wait_all(self._notify_stopped(NodeId(name)) for name in self._members)
             await self.guarded.bootstrap(self.all)
 
         if self.is_set_up and overrides(self.guarded.system, "bootstrap"):
-            is_going_on = self._bootstrap is not None and not self._bootstrap.done()
-            if not (is_going_on or any(self.is_up(NodeId(name)) for name in self._members)):
+            is_bootstrapping = self._bootstrap is not None and not self._bootstrap.done()
+            if not (is_bootstrapping or any(self.is_up(NodeId(name)) for name in self._members)):
                 self._bootstrap = asyncio.create_task(bootstrap())
 
     async def _start(self, node: NodeId) -> None:
-        async def plainly() -> None:
-            is_restart = self.is_set_up and not self.runs(node)
+        async def default_start() -> None:
+            is_restart = self.is_set_up and not self.is_running(node)
             await self.launch(node)
-            if is_restart and self.recovers_alone and len(self._members) == 1:
+            if is_restart and self.blocks_clients_until_ready and len(self._members) == 1:
                 await self._await_recovery(node)
             self.admit_clients(node)
 
         if self._bootstrap is not None:
             await asyncio.shield(self._bootstrap)  # A kill ends this start, but not the others.
-        start: Callable[[], Awaitable[None]] = plainly
-        for attachment in reversed(self.attachments):
-            start = partial(attachment.start, node, start)
+        start: Callable[[], Awaitable[None]] = default_start
+        for hook in reversed(self.hooks):
+            start = partial(hook.start, node, start)
         try:
             await start()
         except ProcessFailed as failure:
-            problem, lines, at = failure.problem, failure.last_log_lines, self[node]
+            problem, lines, info = failure.problem, failure.last_log_lines, self[node]
             if isinstance(failure, NotReady) and self._members[node].process is not None:
-                problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
-                if others := failure.ports - set(at.ports.values()):
+                problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
+                if others := failure.ports - set(info.ports.values()):
                     problem += f"; it listens on port {min(others)}, but must use node.port()"
             if self.on_death is not None:
                 self._members[node].has_died = True
                 cause = f"did not start again: {problem}"
                 self.on_death(node, cause, lines, failure.exit_status)
-            raise self._failure(node, problem, lines) from failure
+            raise self._start_error(node, problem, lines) from failure
 
     async def launch(self, node: NodeId) -> None:
         """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` if not."""
         member = self._members[node]
-        seconds = max(self.guarded.system.start_timeout_s, self.patience_s)
+        timeout_s = max(self.guarded.system.start_timeout_s, self.restart_timeout_min_s)
         if not member.running:
             self._polling.end(node)
             if member.process is not None:
-                await member.process.ended()  # Its last exit is judged by what it had suffered.
+                await member.process.wait()  # Its last exit is judged by what it had suffered.
             member.has_died = False
             before = member.node
             member.node = replace(member.node, starts=member.node.starts + 1)
-            note_restart(before)
+            record_restart(before)
             if member.process is None:
                 await self.guarded.start(before)
-                member.change("launch")
+                member.transition("launch")
                 self.on_start(node)
             else:
-                member.process.start_timeout_s = seconds
+                member.process.start_timeout_s = timeout_s
                 await self._spawn(member, member.process, before)
         self._polling.begin(member)
         if member.process is None:
-            await self.wait_for(node, self._unstarted, seconds)
+            await self.wait_for(node, self._not_started_reason, timeout_s)
 
     async def _spawn(self, member: _Member, process: ChildProcess, node: Node) -> None:
         name = NodeId(node.name)
-        await self._rest(name)
+        await self._notify_stopped(name)
         command, member.first_command = member.first_command, None
-        command = command or await self.guarded.command(node, self._neighbours(node))
-        environment = {TRACE: str(node.trace), **command.env}
+        command = command or await self.guarded.command(node, self._view_of(node))
+        environment = {TRACE_ENV_VAR: str(node.trace), **command.env}
         arguments = [
             "--command",
-            json.dumps(command.words),
+            json.dumps(command.argv),
             "--environment",
             json.dumps(environment),
         ]
         descriptors: list[int] = []
         async with AsyncExitStack() as launching:
-            for attachment in self.attachments:
-                more = await launching.enter_async_context(attachment.launching(name, process))
-                arguments += more.arguments
-                descriptors += more.descriptors
-            member.change("launch")
+            for hook in self.hooks:
+                extra = await launching.enter_async_context(hook.launching(name, process))
+                arguments += extra.arguments
+                descriptors += extra.descriptors
+            member.transition("launch")
             try:
-                with on(self._host(name)):
-                    await process.start(*arguments, inherited=descriptors)
+                with on_host(self._host(name)):
+                    await process.start(*arguments, pass_fds=descriptors)
             except BaseException as error:  # Also if it is cancelled: the process was killed.
-                member.change("end")
+                member.transition("end")
                 if isinstance(error, ProcessFailed):
                     _require_launched(name, error.last_log_lines)
                 raise
 
     def admit_clients(self, node: NodeId) -> None:
-        self._members[node].change("serve")
+        self._members[node].transition("serve")
 
-    def note_damage(self, node: NodeId, *, is_wiped: bool) -> None:
+    def record_damage(self, node: NodeId, *, is_wiped: bool) -> None:
         """Let ``System.command`` know of damage; after a wipe, the next start is a first one."""
         member = self._members[node]
-        member.node = at = replace(member.node, is_damaged=True)
+        member.node = info = replace(member.node, is_damaged=True)
         if is_wiped:
-            member.node = replace(at, starts=0, wipes=at.wipes + 1)
+            member.node = replace(info, starts=0, wipes=info.wipes + 1)
 
     # --- deaths ----------------------------------------------------------------
 
-    def _died(self, death: Death) -> None:
+    def _on_exit(self, death: UnexpectedExit) -> None:
         node = NodeId(death.name)
-        self._members[node].change("end")
+        self._members[node].transition("end")
         _require_launched(node, death.last_log_lines)
-        if any(attachment.explains(death) for attachment in self.attachments):
+        if any(hook.handle_exit(death) for hook in self.hooks):
             return
         if self.on_death is None:
             self._early_death = self._early_death or death
-            self.hurry.set()
-        elif self.is_by_design(death):
+            self.skip_start_wait.set()
+        elif self.is_expected_exit(death):
             self.restart(node)
         else:
             self._members[node].has_died = True
             self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
 
-    def is_by_design(self, death: Death) -> bool:
-        farewell = "\n".join(death.last_log_lines)
-        return any(re.search(it, farewell) for it in self.guarded.system.logs.restarts_after)
+    def is_expected_exit(self, death: UnexpectedExit) -> bool:
+        log_tail = "\n".join(death.last_log_lines)
+        return any(re.search(it, log_tail) for it in self.guarded.system.logs.restarts_after)
 
     def require_no_early_death(self) -> None:
         """Raise ``ProcessFailed`` if a node started but then died before the run began."""
         if (death := self._early_death) is not None:
             problem = f"{death.name} {death.cause} before the run began"
-            raise self._failure(death.name, problem, death.last_log_lines)
+            raise self._start_error(death.name, problem, death.last_log_lines)
 
-    def _failure(self, node: str, problem: str, lines: tuple[str, ...]) -> ProcessFailed:
+    def _start_error(self, node: str, problem: str, lines: tuple[str, ...]) -> ProcessFailed:
         """Return the error for a node that did not start; ``lines`` is its latest output."""
         if any("already in use" in line for line in lines):
             problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
-        return ProcessFailed(problem + self._see_log(node), lines)
+        return ProcessFailed(problem + self._log_hint(node), lines)
 
-    def _see_log(self, node: str) -> str:
-        log = self[node].directory / OUTPUT
+    def _log_hint(self, node: str) -> str:
+        log = self[node].directory / LOG_FILE
         return f"; see {log}" if log.exists() else ""
 
 
 async def _cancel_start(member: _Member) -> None:
-    if (start := member.start) is not None:
-        member.start = None
+    if (start := member.start_task) is not None:
+        member.start_task = None
         start.cancel()
         await asyncio.wait([start])
 
@@ -615,7 +621,7 @@ def _report_error(start: asyncio.Task[None]) -> None:
             start.result()
 
 
-def _hand_over(node: Node, user: str) -> None:
+def _chown_files(node: Node, user: str) -> None:
     """Make ``user`` the owner of the node's directory and trace.
 
     Raises:
@@ -625,7 +631,7 @@ def _hand_over(node: Node, user: str) -> None:
         account = pwd.getpwnam(user)
         for path in (node.directory, node.trace):
             shutil.chown(path, account.pw_uid, account.pw_gid)
-        with seeing_files_as(account.pw_uid, account.pw_gid):
+        with fs_credentials(account.pw_uid, account.pw_gid):
             list(node.directory.iterdir())
     except KeyError:
         raise BadOption("--system", f"System.user is {user!r}, but there is no such user") from None
@@ -637,19 +643,21 @@ def _hand_over(node: Node, user: str) -> None:
         ) from error
 
 
-def note_restart(node: Node) -> None:
+def record_restart(node: Node) -> None:
     """Mark the end of the node's previous life, if it wrote events.  Raises EnvironmentFailure."""
-    with writing(node.trace):
+    with wrap_os_errors(node.trace):
         if node.trace.exists() and node.trace.stat().st_size:
             with node.trace.open("ab") as file:
-                file.write(RESTART)
+                file.write(RESTART_MARKER)
 
 
 def _require_launched(node: str, lines: Sequence[str]) -> None:
-    """Raise ``OutOfControl`` if the last log lines of a node blame its end on our launcher."""
+    """Raise ``ProcessControlError`` if the last log lines of a node blame its end on our launcher."""
     for line in lines:
-        if launcher.CANNOT in line:
-            raise OutOfControl(f"cannot run {node}:{line.partition(launcher.CANNOT)[2]}")
+        if launcher.FAILURE_PREFIX in line:
+            raise ProcessControlError(
+                f"cannot run {node}:{line.partition(launcher.FAILURE_PREFIX)[2]}"
+            )
 
 
 async def _hangs_up(node: Node) -> bool:
@@ -658,7 +666,7 @@ async def _hangs_up(node: Node) -> bool:
     Docker's published ports and SSH tunnels do that: they still accept when their node is dead.
     """
     try:
-        async with asyncio.timeout(HANG_UP_MAX_S):
+        async with asyncio.timeout(HANG_UP_TIMEOUT_S):
             reader, writer = await asyncio.open_connection(node.host, node.port())
             with closing(writer):
                 return not await reader.read(1)

@@ -14,45 +14,45 @@ from typing import Final
 from hearsay.histories.cluster.poll import (
     LogEntry,
     Status,
-    role_of,
+    normalize_role,
 )
 
 ENTRIES_MAX: Final = 100_000
 """Of a longer log only the newest entries are kept, so that a poll fits a line of its file."""
 
 _DIGEST_CHARACTERS_MAX: Final = 40
-_NUMBER_END: Final = 2**63
+_INT64_LIMIT: Final = 2**63
 
 
-class WrongAnswer(Exception):
+class InvalidPollAnswer(Exception):
     """An answer breaks the contract of its method; the message completes "status() returned"."""
 
 
-def status_of(answer: object) -> Status:
-    """Return the status that ``answer`` gives; raise ``WrongAnswer`` if it is none."""
+def parse_status(answer: object) -> Status:
+    """Return the status that ``answer`` gives; raise ``InvalidPollAnswer`` if it is none."""
     if not isinstance(answer, Status):
-        raise WrongAnswer(f"{answer!r:.80}, not a hearsay.Status(term=..., role=...)")
+        raise InvalidPollAnswer(f"{answer!r:.80}, not a hearsay.Status(term=..., role=...)")
     term, commit_index, applied_index = (
-        None if (value := getattr(answer, name)) is None else _number(name, value)
+        None if (value := getattr(answer, name)) is None else _parse_int(name, value)
         for name in ("term", "commit_index", "applied_index")
     )
     return Status(
         term=term,
-        role=None if answer.role is None else _role(answer.role),
+        role=None if answer.role is None else _parse_role(answer.role),
         commit_index=commit_index,
         applied_index=applied_index,
-        digest=None if answer.digest is None else _digest(answer.digest),
+        digest=None if answer.digest is None else _parse_digest(answer.digest),
     )
 
 
-def log_of(answer: object) -> list[LogEntry]:
-    """Return the log that ``answer`` gives; raise ``WrongAnswer`` if it is none."""
+def parse_log(answer: object) -> list[LogEntry]:
+    """Return the log that ``answer`` gives; raise ``InvalidPollAnswer`` if it is none."""
     if isinstance(answer, str | bytes | Mapping) or not isinstance(answer, Iterable):
-        raise WrongAnswer(f"{answer!r:.80}, not a list of entries (index, term, digest)")
+        raise InvalidPollAnswer(f"{answer!r:.80}, not a list of entries (index, term, digest)")
     log: list[LogEntry] = []
-    for entry in map(_entry, list(answer)[-ENTRIES_MAX:]):
+    for entry in map(_parse_entry, list(answer)[-ENTRIES_MAX:]):
         if log and entry.index <= log[-1].index:
-            raise WrongAnswer(
+            raise InvalidPollAnswer(
                 f"index {entry.index} after index {log[-1].index}; it must return the entries"
                 " oldest first"
             )
@@ -60,36 +60,38 @@ def log_of(answer: object) -> list[LogEntry]:
     return log
 
 
-def _entry(given: object) -> LogEntry:
-    match given:
+def _parse_entry(raw: object) -> LogEntry:
+    match raw:
         case LogEntry(index, term, digest) | (index, term, digest):
-            return LogEntry(_number("index", index), _number("term", term), _digest(digest))
+            return LogEntry(
+                _parse_int("index", index), _parse_int("term", term), _parse_digest(digest)
+            )
         case _:
-            raise WrongAnswer(f"the entry {given!r:.80}, not (index, term, digest)")
+            raise InvalidPollAnswer(f"the entry {raw!r:.80}, not (index, term, digest)")
 
 
-def _number(name: str, value: object) -> int:
+def _parse_int(name: str, value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, Integral):
-        raise WrongAnswer(f"the {name} {value!r:.80}, not an int")
-    if not 0 <= (number := int(value)) < _NUMBER_END:
-        raise WrongAnswer(
+        raise InvalidPollAnswer(f"the {name} {value!r:.80}, not an int")
+    if not 0 <= (number := int(value)) < _INT64_LIMIT:
+        raise InvalidPollAnswer(
             f"the {name} {number}, which is {'too large' if number > 0 else 'negative'}"
         )
     return number
 
 
-def _role(role: object) -> str:
-    word = role.name if isinstance(role, Enum) else role
-    if not isinstance(word, str):
-        raise WrongAnswer(f'the role {role!r:.80}, not a word such as "leader" or "follower"')
-    return role_of(word)
+def _parse_role(role: object) -> str:
+    name = role.name if isinstance(role, Enum) else role
+    if not isinstance(name, str):
+        raise InvalidPollAnswer(f'the role {role!r:.80}, not a word such as "leader" or "follower"')
+    return normalize_role(name)
 
 
-def _digest(digest: object) -> int | str:
+def _parse_digest(digest: object) -> int | str:
     """Return a short digest as it is, and of a long one its beginning and a hash."""
     if isinstance(digest, Integral):
         number = int(digest)
-        if -_NUMBER_END <= number < 2 * _NUMBER_END:
+        if -_INT64_LIMIT <= number < 2 * _INT64_LIMIT:
             return number
         text = f"{number:x}"
     elif isinstance(digest, bytes | bytearray):
@@ -97,7 +99,7 @@ def _digest(digest: object) -> int | str:
     elif isinstance(digest, str):
         text = digest.encode(errors="backslashreplace").decode()
     else:
-        raise WrongAnswer(f"the digest {digest!r:.80}, not an int, a str or bytes")
+        raise InvalidPollAnswer(f"the digest {digest!r:.80}, not an int, a str or bytes")
     if len(text) <= _DIGEST_CHARACTERS_MAX:
         return text
     rest = f"…{blake2b(text.encode(), digest_size=8).hexdigest()}"

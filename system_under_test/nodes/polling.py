@@ -16,11 +16,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Protocol, TypeAlias, TypeVar
 
-from hearsay.base.mistakes import Raised, defined_at, mistake_in
+from hearsay.base.mistakes import UserException, defined_at, user_error_in
 from hearsay.base.names import SECOND, Nanos, NodeId
-from hearsay.base.tasks import in_background
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.checker.raft.polls import RESTING_MAX_NS, Doubts
+from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LEADER,
     LogEntry,
@@ -28,37 +28,37 @@ from hearsay.histories.cluster.poll import (
     NodePoll,
     Status,
     StatusPoll,
-    difference,
+    diff_logs,
 )
 from hearsay.histories.op import FOREVER
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.lag import Lag
-from hearsay.system_under_test.nodes.poll_answers import WrongAnswer, log_of, status_of
+from hearsay.system_under_test.nodes.lag import LagTracker
+from hearsay.system_under_test.nodes.poll_answers import InvalidPollAnswer, parse_log, parse_status
 from hearsay.system_under_test.system import overrides
-from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S, GuardedSystem
+from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S, GuardedSystem
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 _Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]
 
 INTERVAL_NS: Final = SECOND // 10
-HASTY_INTERVAL_NS: Final = SECOND // 50
+FAST_INTERVAL_NS: Final = SECOND // 50
 """The time between two polls of a node, usually and when a fault is about to strike."""
 
 LOG_INTERVAL_NS: Final = SECOND // 2
-LOG_REST: Final = 10
+LOG_BACKOFF_FACTOR: Final = 10
 """A log is read again only after this many times as long as its last reading took."""
 
-HANGING_MAX: Final = 3
+PENDING_CALLS_MAX: Final = 3
 """A node is not asked while this many calls of the method for it have not returned."""
 
-CATCHING_UP_MAX_S: Final = 2.0
-DYING_MAX_S: Final = 0.3
+CATCH_UP_TIMEOUT_S: Final = 2.0
+EXIT_GRACE_S: Final = 0.3
 """The seconds until we know that a node has ended, and so may have broken off its answer."""
 
-_OVER: Final = object()
+_EXHAUSTED: Final = object()
 
 
-class Polled(Protocol):
+class PolledNode(Protocol):
     """A node, and how it is now."""
 
     node: Node
@@ -67,71 +67,71 @@ class Polled(Protocol):
     def running(self) -> bool: ...
 
     @property
-    def is_awake(self) -> bool: ...
+    def is_active(self) -> bool: ...
 
 
 @dataclass(slots=True)
-class _Life:
+class _Incarnation:
     """The polling of one node from a start to its end.
 
     Attributes:
         status: Its answer to the latest question, if it gave one.
-        leads_since: When it began to say that it leads.
-        log_due: When its log is to be read next.
-        waiting: Those who want a round now; each is told when it is over.
+        leader_since_ns: When it began to say that it leads.
+        log_due_ns: When its log is to be read next.
+        waiters: Those who want a round now; each is told when it is over.
     """
 
-    member: Polled
+    member: PolledNode
     number: int
     status: Status | None = None
-    leads_since: int | None = None
-    log_due: int = 0
-    waiting: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
+    leader_since_ns: int | None = None
+    log_due_ns: int = 0
+    waiters: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
 
 
-class Polling:
+class Poller:
     """Polls each node in a task of its own, if the system has ``status`` or ``log``.
 
     Attributes:
         on_poll: Gets every answer.
         lag: Knows which nodes are behind.
-        next_fault: Returns the time at which the next fault is due, if that is known.  The nodes
+        next_fault_ns: Returns the time at which the next fault is due, if that is known.  The nodes
             are asked right before it, so that no fault has to wait for them.
     """
 
     def __init__(self, guarded: GuardedSystem, now: Callable[[], Nanos]) -> None:
         self.on_poll: Callable[[NodePoll], None] = lambda _: None
-        self.next_fault: Callable[[], int] = lambda: FOREVER
-        self.lag: Final = Lag()
+        self.next_fault_ns: Callable[[], int] = lambda: FOREVER
+        self.lag: Final = LagTracker()
         self._guarded = guarded
         self._now = now
         self._methods = [name for name in ("status", "log") if overrides(guarded.system, name)]
-        self._lives: dict[str, _Life] = {}
+        self._incarnations: dict[str, _Incarnation] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._logs: dict[str, list[LogEntry]] = {}
         self._calls: dict[tuple[str, str], set[asyncio.Task[object]]] = defaultdict(set)
         """The calls that have not returned, by method and node."""
-        self._suspended: dict[str, _Statuses] = {}
+        self._generators: dict[str, _Statuses] = {}
         """The generators of ``status`` that wait at their ``yield``, by node."""
         self._closing: set[asyncio.Task[None]] = set()
-        self._doubts = Doubts()
-        self._silence = dict.fromkeys(self._methods, "it did not return")
+        self._suspects = SuspectedViolations()
+        self._no_answer_reasons = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
-    def begin(self, member: Polled) -> None:
+    def begin(self, member: PolledNode) -> None:
         """Poll a node that has started, unless it is polled already."""
         name = member.node.name
         if self._methods and name not in self._tasks:
-            number = self._lives[name].number + 1 if name in self._lives else 1
-            self._lives[name] = life = _Life(member, number)
-            self._tasks[name] = in_background(self._follow(life))
+            number = self._incarnations[name].number + 1 if name in self._incarnations else 1
+            self._incarnations[name] = incarnation = _Incarnation(member, number)
+            self._tasks[name] = spawn(self._poll_loop(incarnation))
 
     def end(self, node: str) -> None:
         """Take no more answers from this life of ``node``: its next life might give them."""
         if node in self._tasks:
             self._tasks.pop(node).cancel()
-        if node in self._suspended:
-            self._discard(self._suspended.pop(node))
+        if node in self._generators:
+            self._discard(self._generators.pop(node))
 
     async def close(self) -> None:
         for node in tuple(self._tasks):
@@ -140,7 +140,7 @@ class Polling:
             for call in calls:
                 call.cancel()
         if self._closing:
-            await asyncio.wait(self._closing, timeout=QUESTION_MAX_S)
+            await asyncio.wait(self._closing, timeout=QUERY_TIMEOUT_S)
 
     def leader(self) -> NodeId | None:
         """Return the node that last said that it leads the highest term, and ask again soon.
@@ -148,202 +148,229 @@ class Polling:
         Of several, the newest leads: one that is cut off may not know that it was replaced.
         """
         terms = {}
-        for life in self._awake():
-            if life.waiting.empty():
-                life.waiting.put_nowait(asyncio.Event())
-            if life.status is not None and life.status.role == LEADER:
-                terms[NodeId(life.member.node.name)] = life.status.term or 0, life.leads_since or 0
+        for incarnation in self._active():
+            if incarnation.waiters.empty():
+                incarnation.waiters.put_nowait(asyncio.Event())
+            if incarnation.status is not None and incarnation.status.role == LEADER:
+                terms[NodeId(incarnation.member.node.name)] = (
+                    incarnation.status.term or 0,
+                    incarnation.leader_since_ns or 0,
+                )
         return max(terms, key=terms.__getitem__, default=None)
 
     def knows_roles(self) -> bool:
         """Return whether the latest status of some node tells its role."""
-        return any(life.status is not None and life.status.role for life in self._awake())
+        return any(
+            incarnation.status is not None and incarnation.status.role
+            for incarnation in self._active()
+        )
 
     async def catch_up(self) -> None:
-        """Ask every node thoroughly now, but wait no longer than ``CATCHING_UP_MAX_S``.
+        """Ask every node thoroughly now, but wait no longer than ``CATCH_UP_TIMEOUT_S``.
 
         It takes three answers to tell that a state stood still while its digest was made.
         """
         rounds = []
-        for life in self._awake():
-            life.log_due = 0
+        for incarnation in self._active():
+            incarnation.log_due_ns = 0
             for _ in range(3):
-                rounds.append(over := asyncio.Event())
-                life.waiting.put_nowait(over)
+                rounds.append(done := asyncio.Event())
+                incarnation.waiters.put_nowait(done)
         with suppress(TimeoutError):
-            async with asyncio.timeout(CATCHING_UP_MAX_S):
-                for over in rounds:
-                    await over.wait()
+            async with asyncio.timeout(CATCH_UP_TIMEOUT_S):
+                for done in rounds:
+                    await done.wait()
 
     async def finish(self, *, may_wait: bool) -> None:
         """Ask every node after a run, and go on while answers look wrong: a stall would end."""
         await self.catch_up()
-        over = loop_deadline(RESTING_MAX_NS / SECOND)
-        while may_wait and self._doubts and not over():
+        expired = loop_deadline(FINAL_POLLING_MAX_NS / SECOND)
+        while may_wait and self._suspects and not expired():
             await pause(INTERVAL_NS / SECOND)
 
-    def complaints(self) -> Iterator[str]:
+    def warnings(self) -> Iterator[str]:
         """Say which methods never answered, or are no longer called because they hang."""
         for name in self._methods:
-            place = defined_at(self._guarded.method(name))
+            location = defined_at(self._guarded.method(name))
             stuck = [
                 node
                 for (method, node), calls in self._calls.items()
-                if method == name and len(calls) >= HANGING_MAX
+                if method == name and len(calls) >= PENDING_CALLS_MAX
             ]
-            if name in self._silence:
-                yield f"polls are missing: {name}() never answered ({place}): {self._silence[name]}"
+            if name in self._no_answer_reasons:
+                yield f"polls are missing: {name}() never answered ({location}): {self._no_answer_reasons[name]}"
             elif stuck:
                 yield (
-                    f"polls are missing: {name}() hangs for {', '.join(stuck)} ({place}); give its"
+                    f"polls are missing: {name}() hangs for {', '.join(stuck)} ({location}); give its"
                     " requests a time limit"
                 )
 
-    def _awake(self) -> list[_Life]:
-        return [life for node in self._tasks if (life := self._lives[node]).member.is_awake]
+    def _active(self) -> list[_Incarnation]:
+        return [
+            incarnation
+            for node in self._tasks
+            if (incarnation := self._incarnations[node]).member.is_active
+        ]
 
-    async def _follow(self, life: _Life) -> None:
-        over = asyncio.Event()
+    async def _poll_loop(self, incarnation: _Incarnation) -> None:
+        done = asyncio.Event()
         while True:
-            if life.member.is_awake:
-                await self._round(life)
-            over.set()
-            is_near = abs(self.next_fault() - self._now()) < INTERVAL_NS + HASTY_INTERVAL_NS
+            if incarnation.member.is_active:
+                await self._poll_once(incarnation)
+            done.set()
+            is_fault_near = abs(self.next_fault_ns() - self._now()) < INTERVAL_NS + FAST_INTERVAL_NS
             with suppress(TimeoutError):
-                async with asyncio.timeout((HASTY_INTERVAL_NS if is_near else INTERVAL_NS) / 1e9):
-                    over = await life.waiting.get()
+                async with asyncio.timeout(
+                    (FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS) / 1e9
+                ):
+                    done = await incarnation.waiters.get()
 
-    async def _round(self, life: _Life) -> None:
-        await self._poll_status(life)
-        if "log" in self._methods and self._now() >= life.log_due:
-            await self._poll_log(life)
-            await self._poll_status(life)
+    async def _poll_once(self, incarnation: _Incarnation) -> None:
+        await self._poll_status(incarnation)
+        if "log" in self._methods and self._now() >= incarnation.log_due_ns:
+            await self._poll_log(incarnation)
+            await self._poll_status(incarnation)
 
-    async def _poll_status(self, life: _Life) -> None:
+    async def _poll_status(self, incarnation: _Incarnation) -> None:
         if "status" not in self._methods:
             return
-        node = life.member.node.name
-        asked = self._now()
-        life.status = status = await self._ask("status", life.member, status_of)
+        node = incarnation.member.node.name
+        sent_ns = self._now()
+        incarnation.status = status = await self._query("status", incarnation.member, parse_status)
         if status is not None:
             now = self._now()
-            life.leads_since = (life.leads_since or now) if status.role == LEADER else None
-            self._doubts.note(node, status)
-            poll = StatusPoll(node=node, life=life.number, asked=asked, answered=now, status=status)
+            incarnation.leader_since_ns = (
+                (incarnation.leader_since_ns or now) if status.role == LEADER else None
+            )
+            self._suspects.record_status(node, status)
+            poll = StatusPoll(
+                node=node,
+                incarnation=incarnation.number,
+                requested=sent_ns,
+                answered=now,
+                status=status,
+            )
             self.lag.record(poll)
             self.on_poll(poll)
 
-    async def _poll_log(self, life: _Life) -> None:
-        node = life.member.node.name
-        asked = self._now()
-        log = await self._ask("log", life.member, log_of)
+    async def _poll_log(self, incarnation: _Incarnation) -> None:
+        node = incarnation.member.node.name
+        sent_ns = self._now()
+        log = await self._query("log", incarnation.member, parse_log)
         now = self._now()
-        rest = LOG_REST * (now - asked)
-        life.log_due = now + max(LOG_INTERVAL_NS, rest)
-        if now + rest < (last_chance := self.next_fault() - INTERVAL_NS):
-            life.log_due = min(life.log_due, last_chance)
+        backoff_ns = LOG_BACKOFF_FACTOR * (now - sent_ns)
+        incarnation.log_due_ns = now + max(LOG_INTERVAL_NS, backoff_ns)
+        if now + backoff_ns < (latest_ns := self.next_fault_ns() - INTERVAL_NS):
+            incarnation.log_due_ns = min(incarnation.log_due_ns, latest_ns)
         if log is not None:
-            kept, added = difference(self._logs.get(node, ()), log)
+            kept, added = diff_logs(self._logs.get(node, ()), log)
             self._logs[node] = log
-            self._doubts.note_log(node, log)
+            self._suspects.record_log(node, log)
             self.on_poll(
                 LogPoll(
-                    node=node, life=life.number, asked=asked, answered=now, kept=kept, added=added
+                    node=node,
+                    incarnation=incarnation.number,
+                    requested=sent_ns,
+                    answered=now,
+                    kept=kept,
+                    added=added,
                 )
             )
 
-    async def _ask(
-        self, name: str, member: Polled, read: Callable[[object], Answer]
-    ) -> Answer | None:
+    async def _query(self, name: str, member: PolledNode, parse: Callable[[object], T]) -> T | None:
         """Return the answer of the method ``name``, or ``None``; a mistake in it ends the run."""
         method = self._guarded.method(name)
         try:
-            if (given := await self._call(name, member)) is None:
+            if (raw := await self._call(name, member)) is None:
                 return None
             # A long log would hold up the proxies.
-            answer = await asyncio.to_thread(read, given) if name == "log" else read(given)
-        except WrongAnswer as wrong:
-            problem = str(mistake_in(method, f"{name}() returned {wrong}"))
-        except Raised as error:
-            if not error.is_mistake:
-                self._explain_silence(name, error.said)
+            answer = await asyncio.to_thread(parse, raw) if name == "log" else parse(raw)
+        except InvalidPollAnswer as invalid:
+            problem = str(user_error_in(method, f"{name}() returned {invalid}"))
+        except UserException as error:
+            if not error.is_user_error:
+                self._record_no_answer(name, error.message)
                 return None
             problem = f"{name}(): {error}"
         else:
-            self._silence.pop(name, None)
+            self._no_answer_reasons.pop(name, None)
             return answer
-        await pause(DYING_MAX_S)
+        await pause(EXIT_GRACE_S)
         if member.running:
-            self._guarded.blame_fault(problem)
+            self._guarded.report_fatal_user_error(problem)
         return None
 
-    async def _call(self, name: str, member: Polled) -> object:
-        """Return what the method returns in time, or else ``None``.  Raises ``Raised``."""
+    async def _call(self, name: str, member: PolledNode) -> object:
+        """Return what the method returns in time, or else ``None``.  Raises ``UserException``."""
         calls = self._calls[name, member.node.name]
-        if len(calls) >= HANGING_MAX:
+        if len(calls) >= PENDING_CALLS_MAX:
             return None
         method = self._guarded.method(name)
-        call = asyncio.create_task(self._answer(name, member))
+        call = asyncio.create_task(self._invoke(name, member))
         calls.add(call)
         call.add_done_callback(calls.discard)
         try:
-            await asyncio.wait([call], timeout=QUESTION_MAX_S)
+            await asyncio.wait([call], timeout=QUERY_TIMEOUT_S)
         finally:
             # A thread cannot be ended, so it is counted.
             if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
                 call.cancel()
         if not call.done():
             return None
-        if isinstance(answer := call.result(), Raised):
+        if isinstance(answer := call.result(), UserException):
             raise answer
         if answer is None:
-            self._explain_silence(name, "it returned None")
+            self._record_no_answer(name, "it returned None")
         return answer
 
-    async def _answer(self, name: str, member: Polled) -> object:
+    async def _invoke(self, name: str, member: PolledNode) -> object:
         """Return what the method returns, yields or raises; nobody may wait for it any more."""
         node = member.node.name
-        life = self._tasks.get(node)
+        poll_task = self._tasks.get(node)
         try:
-            answer = self._suspended.pop(node, None) if name == "status" else None
+            answer = self._generators.pop(node, None) if name == "status" else None
             if answer is None:
                 answer = await self._guarded.run(self._guarded.method(name), member.node)
             if name == "status" and isinstance(answer, Generator | AsyncGenerator):
-                return await self._resume(answer, node, life)
+                return await self._resume(answer, node, poll_task)
             if isinstance(answer, Iterator):
                 return await self._guarded.run(list, answer)
             if isinstance(answer, AsyncIterator):
-                return await self._guarded.run(_listed, answer)
-        except Raised as error:
+                return await self._guarded.run(_to_list, answer)
+        except UserException as error:
             return error
         return answer
 
-    async def _resume(self, statuses: _Statuses, node: str, life: object) -> object:
-        """Return the next of ``statuses``, and keep them for the next poll in this ``life``."""
-        is_plain = isinstance(statuses, Generator)
-        status = await self._guarded.run(next if is_plain else anext, statuses, _OVER)
-        if status is _OVER:
+    async def _resume(self, statuses: _Statuses, node: str, poll_task: object) -> object:
+        """Return the next of ``statuses``, and keep them for the next poll in this ``poll_task``."""
+        is_sync = isinstance(statuses, Generator)
+        status = await self._guarded.run(next if is_sync else anext, statuses, _EXHAUSTED)
+        if status is _EXHAUSTED:
             return None
         # If the answer is late, a new generator may have taken the place of this one.
-        if life is not None and self._tasks.get(node) is life and node not in self._suspended:
-            self._suspended[node] = statuses
+        if (
+            poll_task is not None
+            and self._tasks.get(node) is poll_task
+            and node not in self._generators
+        ):
+            self._generators[node] = statuses
         else:
             self._discard(statuses)
         return status
 
     def _discard(self, statuses: _Statuses) -> None:
         async def close() -> None:
-            with suppress(Raised):  # The node may be gone, and its connection with it.
-                is_plain = isinstance(statuses, Generator)
-                await self._guarded.run(getattr(statuses, "close" if is_plain else "aclose"))
+            with suppress(UserException):  # The node may be gone, and its connection with it.
+                is_sync = isinstance(statuses, Generator)
+                await self._guarded.run(getattr(statuses, "close" if is_sync else "aclose"))
 
-        self._closing.add(task := in_background(close()))
+        self._closing.add(task := spawn(close()))
         task.add_done_callback(self._closing.discard)
 
-    def _explain_silence(self, name: str, why: str) -> None:
-        if name in self._silence:
-            self._silence[name] = why
+    def _record_no_answer(self, name: str, reason: str) -> None:
+        if name in self._no_answer_reasons:
+            self._no_answer_reasons[name] = reason
 
 
-async def _listed(entries: AsyncIterator[object]) -> list[object]:
+async def _to_list(entries: AsyncIterator[object]) -> list[object]:
     return [entry async for entry in entries]

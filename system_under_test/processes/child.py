@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.tasks import first_of, in_background
+from hearsay.base.tasks import spawn, wait_first
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
@@ -28,26 +28,26 @@ _TRACE_LINES_MAX: Final = 5_000
 
 
 @dataclass(frozen=True, slots=True)
-class Death:
+class UnexpectedExit:
     """A process that ended although nobody asked it to.
 
     ``status`` is its exit code, or the negative number of the signal that killed it. If it was
-    rejected, ``offence`` says what it had done.
+    rejected, ``kill_reason`` says what it had done.
     """
 
     name: str
     status: int
     last_log_lines: tuple[str, ...]
-    offence: str = ""
+    kill_reason: str = ""
 
     @property
     def cause(self) -> str:
-        return self.offence or describe(self.status)
+        return self.kill_reason or describe_exit(self.status)
 
     @property
     def exit_status(self) -> int | str | None:
         """Return the exit code or the signal's name; ``None`` if we ended it for an offence."""
-        return None if self.offence else _code_or_signal(self.status)
+        return None if self.kill_reason else _code_or_signal(self.status)
 
     def __str__(self) -> str:
         return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
@@ -84,25 +84,25 @@ class ChildProcess:
         module: str,
         arguments: Sequence[str],
         log: Path,
-        on_death: Callable[[Death], None],
+        on_death: Callable[[UnexpectedExit], None],
     ) -> None:
         """Prepare the process without starting it."""
         self.name: Final = name
         self._command = (*module_command(module), *arguments)
         self._log = log
-        self._logged_before = 0
+        self._log_start_offset = 0
         """The size in bytes of the child's output file when the child was last started."""
         self._on_death = on_death
         self.on_start: Callable[[], None] = lambda: None
         """Called whenever there is a new process, before that is ready."""
-        self.until_ready: Callable[[], Coroutine[Any, Any, object]] | None = None
+        self.wait_until_ready: Callable[[], Coroutine[Any, Any, object]] | None = None
         """Returns when the child that the process has named is ready, even if it stays silent."""
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
-        self._watch: asyncio.Task[None] | None = None
-        self._asked_to_end = False
-        self._offence = ""
+        self._exit_watcher: asyncio.Task[None] | None = None
+        self._expects_exit = False
+        self._kill_reason = ""
         self._has_paused = False
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
@@ -126,10 +126,10 @@ class ChildProcess:
             raise ProcessFailed(f"{self.name} is not running")
         return self._pid
 
-    async def start(self, *more: str, inherited: Sequence[int] = ()) -> dict[str, Any]:
+    async def start(self, *extra_arguments: str, pass_fds: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
 
-        ``more`` are arguments, and ``inherited`` descriptors, for this start only. If the process
+        ``extra_arguments`` are arguments, and ``pass_fds`` descriptors, for this start only. If the process
         is already running, do nothing and return an empty dictionary.
 
         Raises:
@@ -137,39 +137,41 @@ class ChildProcess:
         """
         if self.running:
             return {}
-        await self._ended()
+        await self._wait()
         with self._log.open("ab") as log:
-            self._logged_before = log.tell()
+            self._log_start_offset = log.tell()
             process = await asyncio.create_subprocess_exec(
                 *self._command,
-                *more,
+                *extra_arguments,
                 "--parent",
                 str(os.getpid()),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=log,
-                pass_fds=inherited,
+                pass_fds=pass_fds,
                 start_new_session=True,
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
         self._process, self._pid = process, process.pid
-        self._offence = ""
+        self._kill_reason = ""
         self._stopped = ()
-        self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
-        self._watch = in_background(self._watch_end(process))
+        self._expects_exit = (
+            True  # An exit during startup raises below; it is not a ``UnexpectedExit``.
+        )
+        self._exit_watcher = spawn(self._watch_exit(process))
         ready = False
         try:
             self.on_start()
-            while "ready" not in (said := await self._next_line(process)):
-                self._pid = said["pid"]
+            while "ready" not in (message := await self._next_line(process)):
+                self._pid = message["pid"]
             ready = True
         finally:
             if not ready:
                 await self.kill()
         if not self.running:
-            raise self._failed(self._offence or "exited right after it became ready")
-        self._asked_to_end = False
-        return said
+            raise self._error(self._kill_reason or "exited right after it became ready")
+        self._expects_exit = False
+        return message
 
     async def forward_output(self, on_line: Callable[[str], None]) -> None:
         """Pass each line that the ready process prints on stdout to ``on_line``, until it ends."""
@@ -178,25 +180,25 @@ class ChildProcess:
         async for line in self._process.stdout:
             on_line(line.decode(errors="replace").rstrip())
 
-    def may_end(self) -> None:
+    def expect_exit(self) -> None:
         """Expect the process to end by itself, so that its end is not reported as a death."""
-        self._asked_to_end = True
+        self._expects_exit = True
 
-    def reject(self, offence: str) -> None:
-        """Kill the process as if it had crashed; ``offence`` says why, after its name."""
-        self._offence = offence
+    def reject(self, reason: str) -> None:
+        """Kill the process as if it had crashed; ``reason`` says why, after its name."""
+        self._kill_reason = reason
         if self.running:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGKILL)
 
-    def note(self, text: str) -> None:
+    def append_to_log(self, text: str) -> None:
         """Add a line of our own to the process's log."""
         with suppress(OSError), self._log.open("a", encoding="utf-8") as log:
             log.write(f"{LOG_PREFIX} {text}\n")
 
-    async def ended(self) -> None:
+    async def wait(self) -> None:
         """Wait until the process is not running."""
-        await self._ended()
+        await self._wait()
 
     async def kill(self) -> None:
         """Kill the process and its descendants (SIGKILL); return when all are dead.
@@ -204,13 +206,13 @@ class ChildProcess:
         Do nothing if it is not running.
 
         Raises:
-            OutOfControl: One of them survives.
+            ProcessControlError: One of them survives.
         """
-        self._asked_to_end = True
+        self._expects_exit = True
         if self.running:
-            tree.halt(self._pid)
+            tree.stop_root(self._pid)
             await asyncio.to_thread(tree.kill, self._pid)
-        await self._ended()
+        await self._wait()
 
     async def terminate(self) -> int | None:
         """Ask the process to end (SIGTERM), and kill it if it does not; return its exit status.
@@ -220,16 +222,16 @@ class ChildProcess:
         """
         if self._process is None or not self.running:
             return None
-        started = await asyncio.to_thread(tree.living, self._pid)
-        self._asked_to_end = True
-        tree.send(started[:1], signal.SIGTERM)
-        tree.send(started, signal.SIGCONT)
+        processes = await asyncio.to_thread(tree.list_tree, self._pid)
+        self._expects_exit = True
+        tree.send_signal(processes[:1], signal.SIGTERM)
+        tree.send_signal(processes, signal.SIGCONT)
         try:
             async with asyncio.timeout(STOP_TIMEOUT_S):
-                await self._ended()
+                await self._wait()
         except TimeoutError:
             await self.kill()
-        await asyncio.to_thread(tree.end, started)
+        await asyncio.to_thread(tree.kill_all, processes)
         return self._process.returncode
 
     async def pause(self) -> None:
@@ -241,10 +243,10 @@ class ChildProcess:
         pid = self.pid
         self._has_paused = True
         try:
-            tree.halt(pid)
+            tree.stop_root(pid)
             self._stopped = await asyncio.to_thread(tree.stop, pid)
         except BaseException:  # Also if cancelled: no process may stay stopped.
-            tree.send(tree.living(pid), signal.SIGCONT)
+            tree.send_signal(tree.list_tree(pid), signal.SIGCONT)
             raise
         if not self._stopped:
             raise ProcessFailed(f"{self.name} ended instead of pausing")
@@ -258,7 +260,7 @@ class ChildProcess:
         _ = self.pid
         stopped = self._stopped
         self._stopped = ()
-        tree.send(stopped, signal.SIGCONT)
+        tree.send_signal(stopped, signal.SIGCONT)
 
     async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
         line = None
@@ -269,42 +271,46 @@ class ChildProcess:
                     line = await self._read_line(process)
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
-                    late = f"{self.name} was not ready within {self.start_timeout_s:g} s"
-                    failure = NotReady(late, self._last_log_lines())
+                    problem = f"{self.name} was not ready within {self.start_timeout_s:g} s"
+                    failure = NotReady(problem, self._last_log_lines())
                     failure.ports = frozenset(listening_ports(process.pid))
                     raise failure from error
         if not line:
             status = await process.wait()
-            if self._offence:
-                raise self._failed(self._offence)
-            raise self._failed(describe(status), _code_or_signal(status))
-        said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
-        return said
+            if self._kill_reason:
+                raise self._error(self._kill_reason)
+            raise self._error(describe_exit(status), _code_or_signal(status))
+        message: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
+        return message
 
     async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
         assert process.stdout is not None
-        if self.until_ready is None or self._pid == process.pid:
+        if self.wait_until_ready is None or self._pid == process.pid:
             return await process.stdout.readline()
-        line = await first_of(process.stdout.readline(), self.until_ready())
+        line = await wait_first(process.stdout.readline(), self.wait_until_ready())
         return line if isinstance(line, bytes) else b'{"ready": true}'
 
-    async def _watch_end(self, process: asyncio.subprocess.Process) -> None:
+    async def _watch_exit(self, process: asyncio.subprocess.Process) -> None:
         status = await process.wait()
-        if not self._asked_to_end:
-            self._on_death(Death(self.name, status, self._last_log_lines(), self._offence))
+        if not self._expects_exit:
+            self._on_death(
+                UnexpectedExit(self.name, status, self._last_log_lines(), self._kill_reason)
+            )
 
-    async def _ended(self) -> None:
+    async def _wait(self) -> None:
         """Wait until the process started last, if any, has exited and its exit has been handled."""
-        if self._watch is not None:
-            await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
+        if self._exit_watcher is not None:
+            await asyncio.shield(
+                self._exit_watcher
+            )  # A cancelled caller must not cancel the watch.
 
-    def _failed(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
+    def _error(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
         return ProcessFailed(f"{self.name} {problem}", self._last_log_lines(), exit_status)
 
     def _last_log_lines(self) -> tuple[str, ...]:
         if not self._log.exists():
             return ()
-        logged = self._log.read_bytes()[self._logged_before :]
+        logged = self._log.read_bytes()[self._log_start_offset :]
         lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
         older, last = lines[:-_LOG_LINES], lines[-_LOG_LINES:]
         # A long stack trace must not push out the lines that say what went wrong, and where.
@@ -316,7 +322,7 @@ class ChildProcess:
         return (*kept, *last)
 
 
-def describe(status: int) -> str:
+def describe_exit(status: int) -> str:
     """Describe an exit status in words; as in ``subprocess``, a negative status is a signal."""
     if status >= 0:
         return f"ended with exit code {status}"

@@ -36,11 +36,11 @@ class ProcessFailed(LiveError):
 
     def __str__(self) -> str:
         lines = (fatal_line(self.last_log_lines), *self.last_log_lines[-1:])
-        said = "; ".join(dict.fromkeys(filter(None, (message_of(it).strip() for it in lines))))
-        return f"{self.problem}; its output says: {said}" if said else self.problem
+        output = "; ".join(dict.fromkeys(filter(None, (message_of(it).strip() for it in lines))))
+        return f"{self.problem}; its output says: {output}" if output else self.problem
 
 
-class OutOfControl(LiveError):
+class ProcessControlError(LiveError):
     """We failed to run or to end a process.  The program itself is not to blame."""
 
 
@@ -51,5 +51,5 @@ class NotReady(ProcessFailed):
     """The ports on which it listened by then, if they are known."""
 
 
-class SideEffect(LiveError):
+class HarnessInterference(LiveError):
     """A process did not start, and the way in which we run it may be the cause."""

@@ -14,20 +14,20 @@ import struct
 from typing import Final
 
 from hearsay.system_under_test.processes.linux import call_libc
-from hearsay.system_under_test.processes.syscalls import native
+from hearsay.system_under_test.processes.syscalls import native_architecture
 
 KILLABLE: Final = b"killable"
 """Sent with the listener if only a fatal signal interrupts a call that the supervisor holds."""
 _INTERRUPTIBLE: Final = b"interruptible"
-SIGN_OFF: Final = 1 << 30
+FINAL_CALL: Final = 1 << 30
 
 _PR_SET_NO_NEW_PRIVS: Final = 38
-_SET_MODE_FILTER: Final = 1
+_SECCOMP_SET_MODE_FILTER: Final = 1
 _NEW_LISTENER: Final = 8
 _WAIT_KILLABLE_RECV: Final = 32
 
 
-def submit(channel: int, program: bytes) -> None:
+def install_filter(channel: int, program: bytes) -> None:
     """Install the filter ``program``, send its listener over the socket ``channel``, close both.
 
     The filter holds for all descendants, and none of them can gain privileges by setuid programs.
@@ -37,24 +37,29 @@ def submit(channel: int, program: bytes) -> None:
     """
     call_libc("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
     try:
-        listener = _install(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV)
+        listener = _set_mode_filter(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV)
         kind = KILLABLE
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        listener, kind = _install(program, _NEW_LISTENER), _INTERRUPTIBLE  # Before Linux 5.19.
+        listener, kind = (
+            _set_mode_filter(program, _NEW_LISTENER),
+            _INTERRUPTIBLE,
+        )  # Before Linux 5.19.
     with socket.socket(fileno=channel) as supervisor:
         socket.send_fds(supervisor, [kind], [listener])
     os.close(listener)
 
 
-def sign_off() -> None:
+def send_final_call() -> None:
     """Make a last trapped call, which shows the supervisor whether it has missed the one before."""
     with contextlib.suppress(OSError):  # There is no such operation.
-        call_libc("syscall", native().numbers["seccomp"], SIGN_OFF, 0, 0)
+        call_libc("syscall", native_architecture().numbers["seccomp"], FINAL_CALL, 0, 0)
 
 
-def _install(program: bytes, flags: int) -> int:
+def _set_mode_filter(program: bytes, flags: int) -> int:
     code = ctypes.create_string_buffer(program)
     header = struct.pack("HP", len(program) // 8, ctypes.addressof(code))
-    return call_libc("syscall", native().numbers["seccomp"], _SET_MODE_FILTER, flags, header)
+    return call_libc(
+        "syscall", native_architecture().numbers["seccomp"], _SECCOMP_SET_MODE_FILTER, flags, header
+    )

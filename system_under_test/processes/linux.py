@@ -19,17 +19,17 @@ _CLOCK_GETTIME: Final = 228
 _MACHINE: Final = os.uname().machine
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 
-TRUE_TIME: Final = 0x48534159
+TRUE_TIME_MAGIC: Final = 0x48534159
 """As a third argument, which Linux ignores, it lets ``clock_gettime`` past the supervisor."""
 
 # The kinds of namespaces, for ``unshare``.
-NEW_MOUNT, NEW_UTS, NEW_IPC = 0x20000, 0x4000000, 0x8000000
-NEW_USER, NEW_PID, NEW_NET = 0x10000000, 0x20000000, 0x40000000
+CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWIPC = 0x20000, 0x4000000, 0x8000000
+CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET = 0x10000000, 0x20000000, 0x40000000
 # The flags of ``mount``.
-BIND: Final = 0x1000
-INERT: Final = 0xE
+MS_BIND: Final = 0x1000
+MS_NOSUID_NODEV_NOEXEC: Final = 0xE
 """No devices, no programs and no set-user-ID: a machine may allow a new /proc only like this."""
-ALL_PRIVATE: Final = 0x44000
+MS_REC_PRIVATE: Final = 0x44000
 """Later mounts at or below the target are not passed on to other namespaces."""
 
 
@@ -47,19 +47,19 @@ def pidfd_getfd(pidfd: int, descriptor: int) -> int:
     return call_libc("syscall", _PIDFD_GETFD, pidfd, descriptor, 0)
 
 
-def tgkill(pid: int, thread: int, number: int) -> None:
+def tgkill(pid: int, thread: int, signum: int) -> None:
     """Send a signal to one thread, on x86-64 and arm64; raise ``OSError`` if it has ended."""
     if (call := _TGKILL.get(_MACHINE)) is not None:
-        call_libc("syscall", call, pid, thread, number)
+        call_libc("syscall", call, pid, thread, signum)
 
 
 def true_monotonic_ns() -> int:
     """Return the machine's monotonic time, even in a node whose clocks a fault has made wrong."""
     if _MACHINE != "x86_64":  # Only there can clocks be made wrong.
         return time.monotonic_ns()  # noqa: TID251  This is the true clock.
-    shown = (ctypes.c_long * 2)()
-    _LIBC.syscall(_CLOCK_GETTIME, time.CLOCK_MONOTONIC, shown, TRUE_TIME)
-    return int(shown[0] * 10**9 + shown[1])
+    timespec = (ctypes.c_long * 2)()
+    _LIBC.syscall(_CLOCK_GETTIME, time.CLOCK_MONOTONIC, timespec, TRUE_TIME_MAGIC)
+    return int(timespec[0] * 10**9 + timespec[1])
 
 
 def unshare(namespaces: int) -> None:
@@ -72,15 +72,15 @@ def setns(namespace: int) -> None:
     call_libc("setns", namespace, 0)
 
 
-def mount(source: str, target: str, kind: str = "", flags: int = 0) -> None:
+def mount(source: str, target: str, fstype: str = "", flags: int = 0) -> None:
     """Mount a file system, as mount(2) does; raise ``OSError`` on failure."""
-    call_libc("mount", *map(os.fsencode, (source, target, kind)), flags, 0)
+    call_libc("mount", *map(os.fsencode, (source, target, fstype)), flags, 0)
 
 
 def call_libc(function: str, *arguments: int | bytes) -> int:
     """Call a function of the C library; raise ``OSError`` if it returns a negative number."""
-    words = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
-    answer: int = _LIBC[function](*words)
-    if answer < 0:
+    c_arguments = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
+    result: int = _LIBC[function](*c_arguments)
+    if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return answer
+    return result

@@ -28,7 +28,7 @@ PARENT_HELP: Final = "process ID of the parent; end when the parent ends"
 """Help text for the option ``--parent``, which is passed to ``die_with_parent``."""
 
 
-def die_with_parent(parent: int, number: int = signal.SIGKILL) -> None:
+def die_with_parent(parent: int, signum: int = signal.SIGKILL) -> None:
     """Ask the kernel to kill this process when process ``parent``, which started it, ends.
 
     By default the signal is SIGKILL, which also ends a stopped process. The kernel sends it when
@@ -41,7 +41,7 @@ def die_with_parent(parent: int, number: int = signal.SIGKILL) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if not hasattr(libc, "prctl"):
         threading.Thread(target=_watch_parent, args=(parent,), daemon=True).start()
-    elif libc.prctl(_PR_SET_PDEATHSIG, int(number)) != 0:
+    elif libc.prctl(_PR_SET_PDEATHSIG, int(signum)) != 0:
         raise LiveError(f"cannot set the parent-death signal: {os.strerror(ctypes.get_errno())}")
     if os.getppid() != parent:
         raise LiveError(f"process {parent} is not the parent, or has already ended")
@@ -53,7 +53,7 @@ def _watch_parent(parent: int) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-def adopt_orphans() -> None:
+def become_subreaper() -> None:
     """Make this process a subreaper, so that its orphaned descendants become its children.
 
     Daemons that it starts can then still be found, paused and killed with it. The setting survives
@@ -62,12 +62,12 @@ def adopt_orphans() -> None:
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1)
 
 
-def say_ready(**fields: object) -> None:
+def notify_ready(**fields: object) -> None:
     """Tell the parent that this process is ready, and ``fields`` besides."""
-    say(ready=True, **fields)
+    notify_parent(ready=True, **fields)
 
 
-def say(**fields: object) -> None:
+def notify_parent(**fields: object) -> None:
     """Tell the parent ``fields``, by printing them as a JSON line."""
     sys.stdout.write(json.dumps(fields, separators=(",", ":")) + "\n")
     sys.stdout.flush()

@@ -35,24 +35,24 @@ class ReservedPort:
         self._socket.close()
 
 
-def takes_datagrams(host: str, port: int) -> bool:
+def is_udp_bound(host: str, port: int) -> bool:
     """Return whether a UDP socket in this thread's network is bound to this IPv4 address and port.
 
     A probe would be a message that the server never asked for, so this reads the kernel's tables.
     """
-    own = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}"
+    host_hex = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}"
     for table in ("udp", "udp6"):
         with suppress(FileNotFoundError):  # The kernel has no IPv6.
             for line in Path("/proc/thread-self/net", table).read_text().splitlines()[1:]:
                 address, _, number = line.split()[1].partition(":")
-                if int(number, 16) == port and (address.endswith(own) or not int(address, 16)):
+                if int(number, 16) == port and (address.endswith(host_hex) or not int(address, 16)):
                     return True
     return False
 
 
 def listening_ports(root: int) -> set[int]:
     """Return the TCP ports on which the process ``root`` and its descendants listen."""
-    inodes = {inode for process in tree.living(root) for inode in sockets_of(process.pid)}
+    inodes = {inode for process in tree.list_tree(root) for inode in sockets_of(process.pid)}
     ports = set()
     for table in ("tcp", "tcp6"):
         with suppress(OSError):  # The process is gone, or the kernel has no IPv6.

@@ -10,5 +10,5 @@ from collections.abc import Callable
 def on_termination(stop: Callable[[], None]) -> None:
     """Call ``stop`` in the event loop on SIGTERM and SIGINT."""
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop)
+    for signum in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signum, stop)

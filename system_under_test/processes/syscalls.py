@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-_CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
+_SYSCALL_NUMBERS: Final[Mapping[str, tuple[int, int | None]]] = {
     "write": (1, 64),
     "open": (2, None),
     "mmap": (9, 222),
@@ -63,18 +63,18 @@ _CALLS: Final[Mapping[str, tuple[int, int | None]]] = {
 class Architecture(NamedTuple):
     """A processor's ``AUDIT_ARCH`` value, and the numbers of the calls that it has."""
 
-    audit: int
+    audit_arch: int
     numbers: Mapping[str, int]
 
 
 ARCHITECTURES: Final[Mapping[str, Architecture]] = {
-    "x86_64": Architecture(0xC000003E, {name: x86 for name, (x86, _) in _CALLS.items()}),
+    "x86_64": Architecture(0xC000003E, {name: x86 for name, (x86, _) in _SYSCALL_NUMBERS.items()}),
     "aarch64": Architecture(
-        0xC00000B7, {name: arm for name, (_, arm) in _CALLS.items() if arm is not None}
+        0xC00000B7, {name: arm for name, (_, arm) in _SYSCALL_NUMBERS.items() if arm is not None}
     ),
 }
 
 
-def native() -> Architecture:
+def native_architecture() -> Architecture:
     """Return this machine's architecture; raise ``KeyError`` if it is none of ours."""
     return ARCHITECTURES[os.uname().machine]

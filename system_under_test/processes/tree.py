@@ -17,13 +17,13 @@ from pathlib import Path
 from stat import S_IWUSR
 from typing import Final
 
-from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessControlError, ProcessFailed
 from hearsay.system_under_test.processes.linux import tgkill
 from hearsay.system_under_test.processes.users import read_as_owner
 
 PROC: Final = Path("/proc")
-LOOK_AGAIN_S: Final = 0.002
-LOOKS_MAX: Final = 2_500
+POLL_INTERVAL_S: Final = 0.002
+POLLS_MAX: Final = 2_500
 """The number of polls (5 s in total) before giving up on a process that does not stop or end."""
 _ENDED: Final = frozenset("ZXx")
 _STOPPED: Final = _ENDED | frozenset("Tt")
@@ -33,37 +33,37 @@ _STOPPED: Final = _ENDED | frozenset("Tt")
 class TreeProcess:
     """One member of a process tree.
 
-    ``started`` is its start time in clock ticks since boot. This distinguishes it from a later
+    ``start_ticks`` is its start time in clock ticks since boot. This distinguishes it from a later
     process that reuses the PID.
     """
 
     pid: int
-    started: int
+    start_ticks: int
 
 
 @dataclass(frozen=True, slots=True)
 class _Stat:
     parent: int
     state: str
-    started: int
-    ticks: int
+    start_ticks: int
+    cpu_ticks: int
     """The processor time that it has used, in clock ticks."""
-    pending: int
+    pending_signals: int
     """A bit for each signal that waits for this very thread."""
 
     @property
     def can_run(self) -> bool:
-        is_bound_to_stop = self.state == "D" and self.pending >> signal.SIGSTOP - 1 & 1
-        return self.state not in _STOPPED and not is_bound_to_stop
+        has_pending_stop = self.state == "D" and self.pending_signals >> signal.SIGSTOP - 1 & 1
+        return self.state not in _STOPPED and not has_pending_stop
 
 
-def living(root: int) -> tuple[TreeProcess, ...]:
+def list_tree(root: int) -> tuple[TreeProcess, ...]:
     """Return process ``root`` and its descendants, parents first, without those that have ended."""
-    return living_trees((root,))[root]
+    return list_trees((root,))[root]
 
 
-def living_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
-    """Return ``living`` for each of ``roots``; all processes are listed only once."""
+def list_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
+    """Return ``list_tree`` for each of ``roots``; all processes are listed only once."""
     stats = {int(path.name): _stat(path) for path in PROC.iterdir() if path.name.isdecimal()}
     children: dict[int, list[int]] = {}
     for pid, stat in stats.items():
@@ -76,31 +76,31 @@ def living_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
         for pid in found:  # The list grows during the loop.
             found += children.get(pid, ())
         trees[root] = tuple(
-            TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
+            TreeProcess(pid, stat.start_ticks) for pid in found if (stat := stats[pid]) is not None
         )
     return trees
 
 
-def writing(root: int, file: Path) -> set[tuple[int, int]]:
+def find_writers(root: int, file: Path) -> set[tuple[int, int]]:
     """Return each (process, descriptor) by which descendants of ``root`` can write ``file``."""
     found: set[tuple[int, int]] = set()
 
-    def look(process: Path) -> None:
+    def scan(process: Path) -> None:
         for link in (process / "fd").iterdir():
             with suppress(FileNotFoundError):  # It has been closed.
                 if link.lstat().st_mode & S_IWUSR and link.samefile(file):
                     found.add((int(process.name), int(link.name)))
 
-    for member in living(root)[1:]:
+    for member in list_tree(root)[1:]:
         with suppress(OSError):  # The process has ended.
-            read_as_owner(PROC / str(member.pid), look)
+            read_as_owner(PROC / str(member.pid), scan)
     return found
 
 
-def halt(root: int) -> None:
+def stop_root(root: int) -> None:
     """Send SIGSTOP to ``root`` alone, without blocking: a scan of the tree takes milliseconds."""
     if (stat := _stat(PROC / str(root))) is not None:
-        send([TreeProcess(root, stat.started)], signal.SIGSTOP)
+        send_signal([TreeProcess(root, stat.start_ticks)], signal.SIGSTOP)
 
 
 def stop(root: int) -> tuple[TreeProcess, ...]:
@@ -112,80 +112,80 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
 
     Raises:
         ProcessFailed: One of them does not stop.
-        OutOfControl: We lack permission to signal one of them.
+        ProcessControlError: We lack permission to signal one of them.
     """
     running: list[TreeProcess] = []
-    for _ in range(LOOKS_MAX):
-        members = living(root)
+    for _ in range(POLLS_MAX):
+        members = list_tree(root)
         threads = {member: _running_threads(member.pid) for member in members}
         running = [member for member in members if threads[member]]
         if not running:
             return members
-        send(running, signal.SIGSTOP)
+        send_signal(running, signal.SIGSTOP)
         for member in running:  # The kernel may have left the signal to a thread that waits.
             for thread in threads[member]:
                 with suppress(OSError):
                     tgkill(member.pid, thread, signal.SIGSTOP)
         _wait()
-    raise ProcessFailed(f"{_named(running)} did not stop after SIGSTOP")
+    raise ProcessFailed(f"{_describe_processes(running)} did not stop after SIGSTOP")
 
 
 def kill(root: int) -> None:
     """End ``root`` and its descendants (SIGKILL); return when none of them is left.
 
     Raises:
-        OutOfControl: One of them survives, or we lack permission to signal it.
+        ProcessControlError: One of them survives, or we lack permission to signal it.
     """
     try:
         members = stop(root)  # A stopped process starts no children that we would miss.
     except ProcessFailed:
-        members = living(root)
-    end(members)
+        members = list_tree(root)
+    kill_all(members)
 
 
-def end(members: Iterable[TreeProcess]) -> None:
+def kill_all(members: Iterable[TreeProcess]) -> None:
     """Kill these processes (SIGKILL); return when none of them is left.
 
     Raises:
-        OutOfControl: One of them survives, or we lack permission to signal it.
+        ProcessControlError: One of them survives, or we lack permission to signal it.
     """
-    left = list(members)
-    for _ in range(LOOKS_MAX):
-        left = [member for member in left if lives(member)]
-        if not left:
+    survivors = list(members)
+    for _ in range(POLLS_MAX):
+        survivors = [member for member in survivors if is_alive(member)]
+        if not survivors:
             return
-        send(left, signal.SIGKILL)
+        send_signal(survivors, signal.SIGKILL)
         _wait()
-    raise OutOfControl(f"{_named(left)} survived SIGKILL")
+    raise ProcessControlError(f"{_describe_processes(survivors)} survived SIGKILL")
 
 
-def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
+def send_signal(members: Iterable[TreeProcess], signum: signal.Signals) -> None:
     """Send a signal to those of ``members`` that still live.
 
     Raises:
-        OutOfControl: We lack permission to signal one of them.
+        ProcessControlError: We lack permission to signal one of them.
     """
     for member in members:
-        if lives(member):
+        if is_alive(member):
             try:
                 with suppress(ProcessLookupError):
-                    os.kill(member.pid, number)
+                    os.kill(member.pid, signum)
             except PermissionError as error:
-                raise OutOfControl(
-                    f"cannot send {number.name} to {_named([member])}: {error}"
+                raise ProcessControlError(
+                    f"cannot send {signum.name} to {_describe_processes([member])}: {error}"
                 ) from error
 
 
 def cpu_seconds(member: TreeProcess) -> float:
     """Return the processor time that a process has used; 0 if it is gone."""
     stat = _stat(PROC / str(member.pid))
-    return 0.0 if stat is None else stat.ticks / os.sysconf("SC_CLK_TCK")
+    return 0.0 if stat is None else stat.cpu_ticks / os.sysconf("SC_CLK_TCK")
 
 
-def lives(member: TreeProcess) -> bool:
+def is_alive(member: TreeProcess) -> bool:
     """Return whether the process has not ended."""
     stat = _stat(PROC / str(member.pid))
-    return stat is not None and stat.started == member.started and stat.state not in _ENDED
+    return stat is not None and stat.start_ticks == member.start_ticks and stat.state not in _ENDED
 
 
 def is_stopped(thread: int) -> bool:
@@ -196,7 +196,7 @@ def is_stopped(thread: int) -> bool:
 
 def _wait() -> None:
     # Other ways to sleep are trapped by a supervisor, and fail in a launcher that has outlived it.
-    select.select([], [], [], LOOK_AGAIN_S)
+    select.select([], [], [], POLL_INTERVAL_S)
 
 
 def _running_threads(pid: int) -> list[int]:
@@ -221,13 +221,13 @@ def _stat(path: Path) -> _Stat | None:
     return _Stat(
         parent=int(fields[1]),
         state=fields[0],
-        started=int(fields[19]),
-        ticks=int(fields[11]) + int(fields[12]),
-        pending=int(fields[28]),
+        start_ticks=int(fields[19]),
+        cpu_ticks=int(fields[11]) + int(fields[12]),
+        pending_signals=int(fields[28]),
     )
 
 
-def _named(members: Iterable[TreeProcess]) -> str:
+def _describe_processes(members: Iterable[TreeProcess]) -> str:
     """Name processes for a message: "process 4711 (postgres)"."""
     names = []
     for member in members:

@@ -14,10 +14,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-Answer = TypeVar("Answer")
+T = TypeVar("T")
 
 
-def read_as_owner(process: Path, read: Callable[[Path], Answer]) -> Answer:
+def read_as_owner(process: Path, read: Callable[[Path], T]) -> T:
     """Return ``read(process)`` for a directory in /proc; if denied, retry as its owner.
 
     Raises:
@@ -27,12 +27,12 @@ def read_as_owner(process: Path, read: Callable[[Path], Answer]) -> Answer:
         return read(process)
     except PermissionError:
         owner = process.stat()
-        with seeing_files_as(owner.st_uid, owner.st_gid):
+        with fs_credentials(owner.st_uid, owner.st_gid):
             return read(process)
 
 
 @contextmanager
-def seeing_files_as(uid: int, gid: int) -> Iterator[None]:
+def fs_credentials(uid: int, gid: int) -> Iterator[None]:
     """Give the calling thread, and no other, the file permissions of this user and group.
 
     This has no effect unless we are root.
@@ -47,13 +47,13 @@ def seeing_files_as(uid: int, gid: int) -> Iterator[None]:
         libc.setfsgid(os.getegid())
 
 
-def as_user(name: str | None) -> dict[str, Any]:
+def subprocess_user_args(name: str | None) -> dict[str, Any]:
     """Return the arguments with which ``subprocess`` starts a program as the user ``name``."""
     if name is None:
         return {}
     user = pwd.getpwnam(name)
     groups = os.getgrouplist(name, user.pw_gid)
     # Our own TMPDIR may be closed to others, as it is with libpam-tmpdir.
-    own = {"HOME": user.pw_dir, "USER": name, "LOGNAME": name, "TMPDIR": ""}
-    environment = {**os.environ, **own}
+    user_variables = {"HOME": user.pw_dir, "USER": name, "LOGNAME": name, "TMPDIR": ""}
+    environment = {**os.environ, **user_variables}
     return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": groups, "env": environment}

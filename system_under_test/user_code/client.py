@@ -12,8 +12,8 @@ from typing import Any, Final, Protocol, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.base.mistakes import Raised, defined_at
-from hearsay.base.tasks import in_background
+from hearsay.base.mistakes import UserException, defined_at
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import (
@@ -27,21 +27,26 @@ from hearsay.histories.call import (
     StockCall,
     Transfer,
     Txn,
-    answers_with,
     fields_of,
+    is_valid_answer_count,
 )
-from hearsay.histories.services import CONNECT_HUNG, HANG_MIN_NS
-from hearsay.histories.values import freeze_outcome, respelling, set_fields
+from hearsay.histories.services import CONNECT_TIMEOUT_PREFIX, HANG_MIN_NS
+from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
-from hearsay.system_under_test.user_code.oddities import PLAIN, Oddity, SentOddities, oddities_in
+from hearsay.system_under_test.user_code.oddities import (
+    PLAIN_TYPES,
+    SentKinds,
+    UnusualKind,
+    find_unusual,
+)
 from hearsay.system_under_test.user_code.threads import Job, UserThread
-from hearsay.workloads.shapes import Answers, describe_shape, has_shape, meant_by
+from hearsay.workloads.shapes import Answers, describe_shape, has_shape, intended_answer
 
-CLOSE_MAX_S: Final = 2.0
+CLOSE_TIMEOUT_S: Final = 2.0
 
-Done = Callable[[Outcome, int], None]
+DoneCallback = Callable[[Outcome, int], None]
 """A callback for the end of a call: its outcome, and the ``monotonic_ns`` taken beside the call."""
 
 
@@ -49,7 +54,7 @@ class OperationClient(Protocol):
     """A client of the system under test: it makes the calls of one process, one at a time."""
 
     @property
-    def asked(self) -> str:
+    def last_node(self) -> str:
         """Return the last node contacted for the latest call; "" before the first call."""
 
     @property
@@ -57,7 +62,7 @@ class OperationClient(Protocol):
         """Return whether the latest call is known to be waiting for its connection."""
         return False
 
-    def send(self, call: Call, done: Done) -> None:
+    def send(self, call: Call, done: DoneCallback) -> None:
         """Send ``call`` to the system; ``done`` is called later, unless it is abandoned.
 
         Whatever goes wrong in the system or in a user's code is an outcome.  An exception is
@@ -69,10 +74,10 @@ class OperationClient(Protocol):
 
     async def call(self, call: Call) -> Outcome:
         """Send ``call`` and wait for its outcome; if this is cancelled, abandon it."""
-        ended: asyncio.Queue[Outcome] = asyncio.Queue()
-        self.send(call, lambda outcome, _: ended.put_nowait(outcome))
+        outcomes: asyncio.Queue[Outcome] = asyncio.Queue()
+        self.send(call, lambda outcome, _: outcomes.put_nowait(outcome))
         try:
-            return await ended.get()
+            return await outcomes.get()
         finally:
             self.abandon()
 
@@ -92,12 +97,12 @@ class GuardedClient(OperationClient):
         self._node = node
         self._thread = UserThread()
         self._client: Client | None = None
-        self._connecting: asyncio.Task[Failed | Raised | None] | None = None
-        self._start: Callable[[Job], None] | None = None
+        self._connecting: asyncio.Task[Failed | UserException | None] | None = None
+        self._start_job: Callable[[Job], None] | None = None
         self._in_flight: Job | asyncio.Task[None] | None = None
         self._attributes: Mapping[str, object] = {}
-        """Those of the latest client: ``asked`` needs them even after a refusal has closed it."""
-        self._asked_of_class: object = None
+        """Those of the latest client: ``last_node`` needs them even after a refusal has closed it."""
+        self._class_last_node: object = None
 
     @property
     def connected(self) -> bool:
@@ -108,25 +113,27 @@ class GuardedClient(OperationClient):
         return self._connecting is not None
 
     @property
-    def asked(self) -> str:
-        """Return the node that got the last call: ``Client.asked``, or else the connected node."""
+    def last_node(self) -> str:
+        """Return the node that got the last call: ``Client.last_node``, or else the connected node."""
         # This runs no code of the user, which could block.
-        named = self._attributes.get("asked", self._asked_of_class)
-        return named if isinstance(named, str) and named in self._node.members else self._node.name
+        name = self._attributes.get("asked", self._class_last_node)
+        return name if isinstance(name, str) and name in self._node.members else self._node.name
 
-    def send(self, call: Call, done: Done) -> None:
+    def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call``, which has an outcome whatever the user's client does.
 
         The caller must abandon a call that takes too long.
         """
-        if self._client is None or self._start is None or self._connecting is not None:
-            self._in_flight = in_background(self._connect_and_send(call, done))
+        if self._client is None or self._start_job is None or self._connecting is not None:
+            self._in_flight = spawn(self._connect_and_send(call, done))
             return
-        asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
-        self._system.oddities_sent.add_those_of(call)
-        end = partial(self._end, call, done)
-        self._in_flight = job = Job(self._client.call, (asked,), self._system.clients_host, end)
-        self._start(job)
+        prefixed = with_prefix(call, self._node.prefix) if self._node.prefix else call
+        self._system.sent_kinds.record(call)
+        on_result = partial(self._on_result, call, done)
+        self._in_flight = job = Job(
+            self._client.call, (prefixed,), self._system.clients_host, on_result
+        )
+        self._start_job(job)
 
     def abandon(self) -> None:
         if self._in_flight is not None:
@@ -134,7 +141,7 @@ class GuardedClient(OperationClient):
             self._in_flight = None
 
     async def close(self) -> None:
-        """Close the user's client; give up after ``CLOSE_MAX_S``."""
+        """Close the user's client; give up after ``CLOSE_TIMEOUT_S``."""
         self.abandon()
         if self._connecting is not None:
             self._connecting.cancel()
@@ -146,84 +153,90 @@ class GuardedClient(OperationClient):
         if client is None:
             return
         try:
-            async with asyncio.timeout(CLOSE_MAX_S):
+            async with asyncio.timeout(CLOSE_TIMEOUT_S):
                 await self._system.run_client(client.close, thread=self._thread)
         except TimeoutError:
             pass  # A cut link may keep the client from closing.
-        except Raised as error:
-            if error.is_mistake:
-                self._system.blame(f"close(): {error}")
+        except UserException as error:
+            if error.is_user_error:
+                self._system.report_user_error(f"close(): {error}")
 
-    async def _connect_and_send(self, call: Call, done: Done) -> None:
+    async def _connect_and_send(self, call: Call, done: DoneCallback) -> None:
         self._connecting = self._connecting or asyncio.create_task(self._connect())
         problem = await asyncio.shield(self._connecting)
         self._connecting = None
         if problem is None:
             self.send(call, done)
-        elif isinstance(problem, Raised):
-            self._end(call, done, problem, monotonic_ns())
+        elif isinstance(problem, UserException):
+            self._on_result(call, done, problem, monotonic_ns())
         else:
-            self._tell(done, problem, monotonic_ns())
+            self._complete(done, problem, monotonic_ns())
 
-    def _end(self, call: Call, done: Done, answer: object, at_ns: int) -> None:
-        outcome = answer if isinstance(answer, Raised) else self._outcome(call, answer)
-        if not isinstance(outcome, Raised):
-            self._tell(done, outcome, at_ns)
+    def _on_result(self, call: Call, done: DoneCallback, answer: object, at_ns: int) -> None:
+        outcome = answer if isinstance(answer, UserException) else self._outcome(call, answer)
+        if not isinstance(outcome, UserException):
+            self._complete(done, outcome, at_ns)
         elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
-            self._in_flight = in_background(self._refused(done, Failed(outcome.said)))
+            self._in_flight = spawn(self._on_refusal(done, Failed(outcome.message)))
         elif isinstance(outcome.__cause__, MalformedAnswer):
-            self._tell(done, Indeterminate(str(outcome.__cause__), is_malformed=True), at_ns)
-        elif outcome.is_mistake:
-            self._tell(done, Indeterminate(str(outcome)), at_ns, str(outcome))
+            self._complete(done, Indeterminate(str(outcome.__cause__), is_malformed=True), at_ns)
+        elif outcome.is_user_error:
+            self._complete(done, Indeterminate(str(outcome)), at_ns, str(outcome))
         else:
             # Omit the line of code for errors of the system, so that calls that failed for the
             # same reason are counted together.
-            self._tell(done, Indeterminate(outcome.said), at_ns)
+            self._complete(done, Indeterminate(outcome.message), at_ns)
 
-    async def _refused(self, done: Done, outcome: Failed) -> None:
+    async def _on_refusal(self, done: DoneCallback, outcome: Failed) -> None:
         await self._disconnect()  # Disconnect to discard any half-done transaction.
-        self._tell(done, outcome, monotonic_ns())
+        self._complete(done, outcome, monotonic_ns())
 
-    def _tell(self, done: Done, outcome: Outcome, at_ns: int, mistake: str | None = None) -> None:
+    def _complete(
+        self, done: DoneCallback, outcome: Outcome, at_ns: int, user_error: str | None = None
+    ) -> None:
         # A call that timed out was abandoned and does not get here: it says nothing about the
         # client.
         self._in_flight = None
-        self._system.record_end(outcome, mistake)
+        self._system.record_end(outcome, user_error)
         done(outcome, at_ns)
 
-    def _outcome(self, call: Call, answer: object) -> Outcome | Raised:
+    def _outcome(self, call: Call, answer: object) -> Outcome | UserException:
         try:
-            outcome = _outcome_in(answer, call, self._system.shapes, self._system.oddities_sent)
+            outcome = _to_outcome(answer, call, self._system.shapes, self._system.sent_kinds)
             _require_shape(self._system.shapes, call, outcome)
         except TypeError as error:
             assert self._client is not None
             shape = describe_shape(self._system.shapes, call)
             explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
-            wrong = Raised(explained, defined_at(self._client.call))
-            self._system.blame(f"call(): {wrong}")
-            return wrong
+            user_error = UserException(explained, defined_at(self._client.call))
+            self._system.report_user_error(f"call(): {user_error}")
+            return user_error
         return outcome
 
-    async def _connect(self) -> Failed | Raised | None:
+    async def _connect(self) -> Failed | UserException | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
-        seconds = self._system.system.clients.connect_timeout_s
+        timeout_s = self._system.system.clients.connect_timeout_s
         began_ns = monotonic_ns()
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_s):
                 self._client = await self._system.connect(self._node, self._nodes, self._thread)
         except TimeoutError:
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
-            return Failed(f"{CONNECT_HUNG} {seconds:g} s")
-        except Raised as error:
-            if isinstance(error.__cause__, Exception) and not error.is_mistake:
+            return Failed(f"{CONNECT_TIMEOUT_PREFIX} {timeout_s:g} s")
+        except UserException as error:
+            if isinstance(error.__cause__, Exception) and not error.is_user_error:
                 has_hung = monotonic_ns() - began_ns >= HANG_MIN_NS
-                what = f"{CONNECT_HUNG} the client's time limit" if has_hung else "no connection"
+                what = (
+                    f"{CONNECT_TIMEOUT_PREFIX} the client's time limit"
+                    if has_hung
+                    else "no connection"
+                )
                 return Failed(f"{what}: {error.__cause__}".rstrip(": "))
             return error
-        self._start = self._system.starter(self._client.call, self._thread)
+        self._start_job = self._system.job_starter(self._client.call, self._thread)
         self._attributes = getattr(self._client, "__dict__", {})
-        self._asked_of_class = getattr_static(type(self._client), "asked", None)
+        self._class_last_node = getattr_static(type(self._client), "asked", None)
         return None
 
 
@@ -238,63 +251,63 @@ class RoutedClient(OperationClient):
         self,
         system: GuardedSystem,
         nodes: Mapping[str, Node],
-        serves: Callable[[str], bool],
-        choose: Callable[[], str],
-        unfinished: list[Connections],
+        is_serving: Callable[[str], bool],
+        choose_node: Callable[[], str],
+        pending_connections: list[Connections],
     ) -> None:
         """Prepare to create a ``GuardedClient`` for each node on first use.
 
         Args:
             system: The system whose clients these are.
             nodes: All nodes by their names, with the ports where clients reach them.
-            serves: Returns whether clients may connect to a node now.
-            choose: A callback that returns the name of the node for the next call.
-            unfinished: A list that this process shares with its successors.  If a call times out
+            is_serving: Returns whether clients may connect to a node now.
+            choose_node: A callback that returns the name of the node for the next call.
+            pending_connections: A list that this process shares with its successors.  If a call times out
                 while connecting, its process is retired, but has sent nothing.  So it leaves its
                 connections here, and the next process goes on with them.
         """
-        self._unfinished = unfinished
-        self._chosen = ""
+        self._pending_connections = pending_connections
+        self._current_node = ""
         self._system = system
         self._nodes = nodes
-        self._serves = serves
-        self._choose = choose
+        self._is_serving = is_serving
+        self._choose_node = choose_node
         self._clients: Connections = {}
 
     @property
-    def asked(self) -> str:
+    def last_node(self) -> str:
         """Return the node that the latest call went to; "" before the first."""
-        return self._clients[self._chosen].asked if self._chosen else ""
+        return self._clients[self._current_node].last_node if self._current_node else ""
 
     @property
     def connecting(self) -> bool:
-        return bool(self._chosen) and self._clients[self._chosen].connecting
+        return bool(self._current_node) and self._clients[self._current_node].connecting
 
-    def send(self, call: Call, done: Done) -> None:
+    def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call`` to one node.
 
         If the node is known to be down, and there is no connection to it, it is ``Failed`` without
         trying. (The proxy would accept the connection, and the outcome would then be
         indeterminate.)
         """
-        if not self._clients and self._unfinished:
-            self._clients = self._unfinished.pop(0)
-        self._chosen = name = self._choose()
+        if not self._clients and self._pending_connections:
+            self._clients = self._pending_connections.pop(0)
+        self._current_node = name = self._choose_node()
         if (client := self._clients.get(name)) is None:
             client = GuardedClient(self._system, self._nodes[name], tuple(self._nodes.values()))
             self._clients[name] = client
-        if not self._serves(name) and not client.connected:
+        if not self._is_serving(name) and not client.connected:
             done(Failed(f"no connection: {name} is down"), monotonic_ns())
         else:
             client.send(call, done)
 
     def abandon(self) -> None:
-        if self._chosen:
-            self._clients[self._chosen].abandon()
-            if self._clients[self._chosen].connecting:
-                self._unfinished.append(self._clients)
+        if self._current_node:
+            self._clients[self._current_node].abandon()
+            if self._clients[self._current_node].connecting:
+                self._pending_connections.append(self._clients)
                 self._clients = {}
-                self._chosen = ""
+                self._current_node = ""
 
     async def close(self) -> None:
         """Close all clients at the same time, unless the last call was still connecting."""
@@ -302,7 +315,7 @@ class RoutedClient(OperationClient):
         await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
-def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities) -> Outcome:
+def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) -> Outcome:
     """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
 
     ``sent`` has the oddities of the values in all calls so far.
@@ -312,10 +325,12 @@ def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities)
             return answer
         raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
     outcome = freeze_outcome(answer)
-    is_plain = PLAIN.issuperset(map(type, outcome.values))
-    if not is_plain and (meant := meant_by(shapes, call, outcome, sent)):
-        raise TypeError(f"{answer!r:.200} is not a valid answer to {call}; {respelling(meant)}")
-    if not answers_with(call, len(outcome.values)):
+    is_plain = PLAIN_TYPES.issuperset(map(type, outcome.values))
+    if not is_plain and (intended := intended_answer(shapes, call, outcome, sent)):
+        raise TypeError(
+            f"{answer!r:.200} is not a valid answer to {call}; {unpacking_hint(intended)}"
+        )
+    if not is_valid_answer_count(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
     if is_plain:
         return outcome
@@ -324,7 +339,7 @@ def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities)
     if (
         isinstance(call, CompareAndSet)
         and isinstance(outcome.values[0], bool)
-        and Oddity.BOOL not in sent
+        and UnusualKind.BOOL not in sent
     ):
         raise TypeError(
             f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
@@ -334,17 +349,15 @@ def _outcome_in(answer: object, call: Call, shapes: Answers, sent: SentOddities)
     # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
     values = tuple(
         tuple(sorted(value, key=repr))
-        if type(value) is frozenset and Oddity.SET not in sent
+        if type(value) is frozenset and UnusualKind.SET not in sent
         else value
         for value in answers
     )
-    for oddity, part in oddities_in(values):
+    for kind, part in find_unusual(values):
         # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
-        if oddity not in sent and oddity is not Oddity.BOOL:
+        if kind not in sent and kind is not UnusualKind.BOOL:
             advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
-            raise TypeError(
-                f"{answer!r} contains {oddity.value}, but no call has sent such{advice}"
-            )
+            raise TypeError(f"{answer!r} contains {kind.value}, but no call has sent such{advice}")
     return Ok(*values)
 
 

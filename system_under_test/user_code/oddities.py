@@ -11,13 +11,13 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from hearsay.histories.call import Call, fields_of
-from hearsay.workloads.shapes import SentValue, sent_by
+from hearsay.workloads.shapes import SentValue, sent_value_kinds
 
-PLAIN: Final = frozenset({int, type(None)})
+PLAIN_TYPES: Final = frozenset({int, type(None)})
 """The types of values that are never odd."""
 
 
-class Oddity(Enum):
+class UnusualKind(Enum):
     BOOL = "a bool"
     SET = "a set"
     DICT = "a dict"
@@ -26,54 +26,54 @@ class Oddity(Enum):
     WHOLE_FLOAT = "a whole float"
 
 
-_PLACES: Final[dict[object, int]] = {
-    oddity: place for place, oddity in enumerate((*Oddity, *SentValue))
+_FLAG_INDEXES: Final[dict[object, int]] = {
+    kind: place for place, kind in enumerate((*UnusualKind, *SentValue))
 }
 
 
-class SentOddities:
+class SentKinds:
     """The oddities in the calls so far, and what they stored; a forked process shares them."""
 
     def __init__(self) -> None:
-        self._flags = mmap.mmap(-1, len(_PLACES))
+        self._flags = mmap.mmap(-1, len(_FLAG_INDEXES))
 
-    def __contains__(self, oddity: object) -> bool:
-        return bool(self._flags[_PLACES[oddity]])
+    def __contains__(self, kind: object) -> bool:
+        return bool(self._flags[_FLAG_INDEXES[kind]])
 
-    def add_those_of(self, call: Call) -> None:
-        for sent in sent_by(call):
-            self._flags[_PLACES[sent]] = 1
+    def record(self, call: Call) -> None:
+        for sent in sent_value_kinds(call):
+            self._flags[_FLAG_INDEXES[sent]] = 1
         if isinstance(call, Struct):  # Most calls have only a key like "k1", and integers.
             for part in astuple(call):
-                if type(part) not in PLAIN and (type(part) is not str or part.isdecimal()):
+                if type(part) not in PLAIN_TYPES and (type(part) is not str or part.isdecimal()):
                     break
             else:
                 return
-        for oddity, _ in oddities_in((call,)):
-            self._flags[_PLACES[oddity]] = 1
+        for kind, _ in find_unusual((call,)):
+            self._flags[_FLAG_INDEXES[kind]] = 1
 
 
-def oddities_in(values: Iterable[object]) -> Iterator[tuple[Oddity, object]]:
+def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:
     """Yield (oddity, part) for each odd part of ``values``."""
     for value in values:
         match value:
             case bool():
-                yield Oddity.BOOL, value
+                yield UnusualKind.BOOL, value
             case int() | None:
                 pass
             case tuple():
-                yield from oddities_in(value)
+                yield from find_unusual(value)
             case Call():
-                yield from oddities_in(fields_of(value).values())
+                yield from find_unusual(fields_of(value).values())
             case frozenset():
-                yield Oddity.SET, value
+                yield UnusualKind.SET, value
             case dict():
-                yield Oddity.DICT, value
+                yield UnusualKind.DICT, value
             case bytes():
-                yield Oddity.BYTES, value
+                yield UnusualKind.BYTES, value
             case str() if value.isdecimal():
-                yield Oddity.NUMERAL, value
+                yield UnusualKind.NUMERAL, value
             case float() if value.is_integer():
-                yield Oddity.WHOLE_FLOAT, value
+                yield UnusualKind.WHOLE_FLOAT, value
             case _:
                 pass

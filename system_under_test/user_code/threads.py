@@ -20,41 +20,41 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from hearsay.base.mistakes import Raised, blocked_at, is_ours, raised_by
-from hearsay.base.tasks import in_background
+from hearsay.base.mistakes import UserException, blocked_at, is_internal_error, wrap_exception
+from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import monotonic_ns, pause
-from hearsay.system_under_test.hosts.host import Host, HostLoop, on, stay_on
+from hearsay.system_under_test.hosts.host import Host, HostLoop, on_host, set_host
 from hearsay.system_under_test.user_code.mailbox import Mailbox
 from hearsay.system_under_test.user_code.wake_chain import WakeChain
 
 BLOCKED_MAX_S: Final = 5.0
 """User code that blocks its event loop for this many seconds is reported as a bug."""
 
-BEAT_INTERVAL_S: Final = 0.5
-ENDING_MAX_S: Final = 1.0
+HEARTBEAT_INTERVAL_S: Final = 0.5
+SHUTDOWN_TIMEOUT_S: Final = 1.0
 
 
-async def run_here(function: Callable[..., Any], *arguments: object) -> Any:
+async def run_inline(function: Callable[..., Any], *arguments: object) -> Any:
     """Call ``function``, async or plain, in the running event loop, and return its answer.
 
     Raises:
-        Raised: The function raised any exception.  But if it is Hearsay's own, only errors of the
+        UserException: The function raised any exception.  But if it is Hearsay's own, only errors of the
             network count as the system's; the others pass unchanged.
     """
     try:
         answer = function(*arguments)
         return await answer if inspect.isawaitable(answer) else answer
     except (Exception, SystemExit) as error:
-        if is_ours(error, function) and not isinstance(error, ConnectionError):
+        if is_internal_error(error, function) and not isinstance(error, ConnectionError):
             raise
-        raise raised_by(error, function) from error
+        raise wrap_exception(error, function) from error
 
 
 @dataclass(slots=True, eq=False)
 class Job:
     """One call of a user's function, on ``host``.
 
-    ``done`` gets what the function returned, or else a ``Raised``, and the ``monotonic_ns`` right
+    ``done`` gets what the function returned, or else a ``UserException``, and the ``monotonic_ns`` right
     after that.  It is called in Hearsay's event loop, unless the job was cancelled.
     """
 
@@ -72,29 +72,29 @@ class Job:
             with suppress(RuntimeError):  # Its event loop is closed.
                 task.get_loop().call_soon_threadsafe(task.cancel)
 
-    def drop(self) -> None:
+    def close_coroutine(self) -> None:
         """Close the coroutine that a plain function returned too late, or Python warns of it."""
-        if self.function is _awaited and inspect.iscoroutine(late := self.arguments[0]):
-            late.close()
+        if self.function is _await_result and inspect.iscoroutine(coroutine := self.arguments[0]):
+            coroutine.close()
 
-    def end(self, answer: object, at_ns: int) -> None:
+    def complete(self, answer: object, at_ns: int) -> None:
         self.task = None
         if not self.is_cancelled:
             self.done(answer, at_ns)
 
 
-def start_here(job: Job) -> None:
-    """Do ``job`` as ``run_here`` does, in a task of the running event loop."""
+def start_inline(job: Job) -> None:
+    """Do ``job`` as ``run_inline`` does, in a task of the running event loop."""
 
     async def work() -> None:
         try:
-            with on(job.host):
-                answer = await run_here(job.function, *job.arguments)
-        except Raised as error:
+            with on_host(job.host):
+                answer = await run_inline(job.function, *job.arguments)
+        except UserException as error:
             answer = error
-        job.end(answer, monotonic_ns())
+        job.complete(answer, monotonic_ns())
 
-    job.task = in_background(work())
+    job.task = spawn(work())
 
 
 class UserThread:
@@ -130,11 +130,11 @@ class UserLoop:
     def __init__(self) -> None:
         self._loop = HostLoop()
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
-        self._is_over = False
+        self._is_closed = False
         self._tasks: set[asyncio.Task[None] | None] = set()
-        """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
+        """The unfinished tasks.  The loop itself refers to them only weakly; see ``_cancel_all_tasks``."""
         self._jobs = Mailbox(self._loop, self._begin)
-        self._answers = Mailbox(asyncio.get_running_loop(), Job.end)
+        self._answers = Mailbox(asyncio.get_running_loop(), Job.complete)
         self._chain = WakeChain(self._answers.deliver)
         self._thread.start()
 
@@ -142,27 +142,27 @@ class UserLoop:
         """Do ``job``, whose function is async, in this loop."""
         self._jobs.post_soon(job)
 
-    def start_in(self, thread: UserThread, job: Job) -> None:
+    def start_in_thread(self, thread: UserThread, job: Job) -> None:
         """Do ``job`` in ``thread``; if its function returns an awaitable, await that here."""
         thread.submit(partial(self._call, job))
         thread.start()
 
-    def start_in_turn(self, thread: UserThread, job: Job) -> None:
-        """Do as ``start_in`` for one of many calls; it is lost if ``thread`` closes first."""
-        self._chain.add(partial(thread.submit, partial(self._call_in_turn, job)))
+    def start_chained(self, thread: UserThread, job: Job) -> None:
+        """Do as ``start_in_thread`` for one of many calls; it is lost if ``thread`` closes first."""
+        self._chain.add(partial(thread.submit, partial(self._call_chained, job)))
 
     async def wait_until_blocked(self) -> str:
         """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
         while True:
-            beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
+            heartbeat = asyncio.run_coroutine_threadsafe(_noop(), self._loop)
             try:
                 async with asyncio.timeout(BLOCKED_MAX_S):
-                    await asyncio.wrap_future(beat)
+                    await asyncio.wrap_future(heartbeat)
             except TimeoutError:
                 # If the thread is not in the user's code, the whole machine was stalled.
-                if (where := blocked_at(self._thread)) is not None:
-                    return where
-            await pause(BEAT_INTERVAL_S)
+                if (location := blocked_at(self._thread)) is not None:
+                    return location
+            await pause(HEARTBEAT_INTERVAL_S)
 
     async def close(self) -> str | None:
         """Cancel what still runs, and end the thread.
@@ -171,35 +171,35 @@ class UserLoop:
             ``None`` if the thread has ended. If it is stuck in the user's code, it is left running,
             and the result names the file and line at which it is stuck.
         """
-        self._is_over = True
+        self._is_closed = True
         self._loop.call_soon_threadsafe(self._loop.stop)
-        await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
+        await asyncio.to_thread(self._thread.join, 2 * SHUTDOWN_TIMEOUT_S)
         return blocked_at(self._thread)
 
-    def _call_in_turn(self, job: Job) -> None:
-        self._chain.pass_on()
+    def _call_chained(self, job: Job) -> None:
+        self._chain.wake_next()
         if not job.is_cancelled:  # The client may be closed by now.
             self._call(job, self._chain.waiting)
 
-    def _call(self, job: Job, followers: Sized = ()) -> None:
+    def _call(self, job: Job, waiting: Sized = ()) -> None:
         try:
             if job.host is not None:
-                stay_on(job.host)
+                set_host(job.host)
             answer = job.function(*job.arguments)
         except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
-            answer = raised_by(error, job.function)
+            answer = wrap_exception(error, job.function)
         if hasattr(type(answer), "__await__"):
-            job.function = _awaited
+            job.function = _await_result
             job.arguments = (answer,)
             if job.is_cancelled:
-                job.drop()
+                job.close_coroutine()
             else:
-                self._jobs.leave(job)
+                self._jobs.put(job)
                 self._jobs.wake()
         else:
-            self._answers.leave(job, answer, monotonic_ns())
+            self._answers.put(job, answer, monotonic_ns())
             # Else the last of the batch, or the chain's timer, fetches all answers.
-            if not followers:
+            if not waiting:
                 self._answers.wake()
 
     def _begin(self, job: Job) -> None:
@@ -210,39 +210,39 @@ class UserLoop:
         self._tasks.add(task)
         try:
             if job.is_cancelled:
-                job.drop()
+                job.close_coroutine()
                 return
             if job.host is not None:
-                stay_on(job.host)
+                set_host(job.host)
             answer = await job.function(*job.arguments)
             self._answers.post_soon(job, answer, monotonic_ns())
         except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
-            self._answers.leave(job, raised_by(error, job.function), monotonic_ns())
+            self._answers.put(job, wrap_exception(error, job.function), monotonic_ns())
             self._answers.wake()
         finally:
             self._tasks.discard(task)
 
     def _serve(self) -> None:
-        while not self._is_over:
-            self._try(self._loop.run_forever)
-        self._try(lambda: self._loop.run_until_complete(_end_all()))
+        while not self._is_closed:
+            self._run_catching(self._loop.run_forever)
+        self._run_catching(lambda: self._loop.run_until_complete(_cancel_all_tasks()))
         self._loop.close()
 
-    def _try(self, work: Callable[[], object]) -> None:
+    def _run_catching(self, work: Callable[[], object]) -> None:
         try:
             work()
         except BaseException as error:  # noqa: BLE001  A user's task may raise SystemExit.
             traceback.print_exception(error)
 
 
-async def _awaited(answer: Awaitable[Any]) -> Any:
+async def _await_result(answer: Awaitable[Any]) -> Any:
     return await answer
 
 
-async def _nothing() -> None: ...
+async def _noop() -> None: ...
 
 
-async def _end_all() -> None:
+async def _cancel_all_tasks() -> None:
     """Cancel all other tasks, and give them a moment to end."""
     # Their errors need no report: whoever awaited them has already seen them.
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)
@@ -250,7 +250,7 @@ async def _end_all() -> None:
     for task in tasks:
         task.cancel()
     if tasks:
-        await asyncio.wait(tasks, timeout=ENDING_MAX_S)
+        await asyncio.wait(tasks, timeout=SHUTDOWN_TIMEOUT_S)
     # Python throws GeneratorExit into a coroutine that it frees, even while it shuts down.  One
     # that has swallowed its cancellation swallows that, too, and then spins in whichever thread
     # freed it.  So it must never be freed.

@@ -28,13 +28,13 @@ class WakeChain:
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, wake: Callable[[], None]) -> None:
-        """Have ``wake`` called soon; the thread that it wakes must first call ``pass_on``."""
+        """Have ``wake`` called soon; the thread that it wakes must first call ``wake_next``."""
         self.waiting.append(wake)
         if not self._is_starting:
             self._is_starting = True
             self._loop.call_soon(self._advance)
 
-    def pass_on(self) -> None:
+    def wake_next(self) -> None:
         try:
             wake = self.waiting.popleft()
         except IndexError:
@@ -46,6 +46,6 @@ class WakeChain:
         self._is_starting = False
         if self._timer is not None:
             self._timer.cancel()
-        self.pass_on()
+        self.wake_next()
         self._timer = self._loop.call_later(STALL_MAX_S, self._advance) if self.waiting else None
         self._collect()

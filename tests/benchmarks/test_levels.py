@@ -6,8 +6,8 @@ import pytest
 
 from benchmarks.levels import LEVELS, judge, levels_that_object, polled
 from hearsay.checker.verdict import Valid
-from hearsay.lab.exploration.explorers import plan_of
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.sampling import deep_after
@@ -15,7 +15,7 @@ from tests.sampling import deep_after
 
 @pytest.mark.parametrize("seed", deep_after(1, range(3)))
 def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
-    plan = draw_plan(seed, {"nodes": 3, "time_s": 6.0})
+    plan = sample_plan(seed, {"nodes": 3, "time_s": 6.0})
     run, polls = polled(plan)
     assert isinstance(verdict := judge(run, polls), Valid), verdict
     assert run.events == simulate(plan).events
@@ -23,5 +23,7 @@ def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
 
 @pytest.mark.deep
 def test_every_level_finds_a_deposed_leader_that_goes_on_leading() -> None:
-    plans = (plan_of(seed, CATALOGUE["heartbeat-skips-role"], guided=True) for seed in range(2))
+    plans = (
+        plan_for_mutant(seed, CATALOGUE["heartbeat-skips-role"], guided=True) for seed in range(2)
+    )
     assert {level for plan in plans for level in levels_that_object(plan)} == set(LEVELS)

@@ -27,7 +27,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 Answer: TypeAlias = tuple[Value, ...]
 State: TypeAlias = tuple[Value, ...]
@@ -43,7 +43,7 @@ class Sequential(Model[State]):
     initial: State
     run: Run
     agree: Callable[[Call, Answer, Answer], bool] = lambda _, given, right: (
-        list(map(identity, given)) == list(map(identity, right))
+        list(map(value_key, given)) == list(map(value_key, right))
     )
 
     def step(self, state: State, call: Call, outcome: Ok | None) -> State | Inconsistent:
@@ -63,7 +63,7 @@ def _run_register(state: State, call: Call) -> tuple[Answer, State] | None:
         case Write(value=value):
             return (), (value,)
         case CompareAndSet(expected=expected, replacement=replacement):
-            held = identity(state[0]) == identity(expected)
+            held = value_key(state[0]) == value_key(expected)
             return state, (replacement,) if held else state
         case _:
             raise AssertionError(call)
@@ -147,8 +147,8 @@ def _run_counter(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 def _is_silent_or_same(call: Call, given: Answer, right: Answer) -> bool:
-    return (isinstance(call, Increment) and not given) or list(map(identity, given)) == list(
-        map(identity, right)
+    return (isinstance(call, Increment) and not given) or list(map(value_key, given)) == list(
+        map(value_key, right)
     )
 
 

@@ -14,11 +14,11 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
-    Opened,
+    JournalHeader,
 )
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 
 ANSWERED = "0: write x 1 [1, 2]\n1: read x -> 1 [3, 4]\n"
 
@@ -64,10 +64,10 @@ def test_last_dequeues_that_are_all_in_vain_leave_the_run_unknown() -> None:
 OUTCOMES: dict[str, Outcome] = {".": Ok(), "?": Indeterminate("timeout"), "f": Failed("aborted")}
 
 
-def of_run(story: str, last_reads_from_s: int = 1000) -> Verdict:
+def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
     """Judge a run with one letter a second: an outcome, or a bracket around a fault."""
-    events: list[Event] = [Opened()]
-    for second, letter in enumerate(story):
+    events: list[Event] = [JournalHeader()]
+    for second, letter in enumerate(narrative):
         time, op = Nanos(second * SECOND), sum(type(event) is Invoked for event in events)
         if letter == "[":
             events.append(FaultBegan(time=time, fault=0, kind="kill", nodes=("n0",), detail=""))
@@ -77,7 +77,7 @@ def of_run(story: str, last_reads_from_s: int = 1000) -> Verdict:
             process, outcome = ProcessId(op), OUTCOMES[letter]
             events.append(Invoked(time=time, op=op, process=process, call=Write("x", op)))
             events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
-    history = replace(pair(events), last_reads_from=Nanos(last_reads_from_s * SECOND))
+    history = replace(pair_events(events), last_reads_from=Nanos(last_reads_from_s * SECOND))
     return check_answers(history, events)
 
 

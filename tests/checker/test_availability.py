@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
 from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.availability import Patience, check_availability
+from hearsay.checker.availability import AvailabilityLimits, check_availability
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.cluster.trace import (
@@ -25,7 +25,7 @@ from hearsay.histories.cluster.trace import (
 )
 from tests.checker.raft.scripts import booted
 
-PATIENCE: Final = Patience(elect=100, abdicate=20, commit=30)
+PATIENCE: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
 Story = dict[str, list[NodeEvent]]
 
 
@@ -47,18 +47,18 @@ def fault(
     ]
 
 
-def kinds(story: Story, events: Sequence[Event]) -> set[str]:
+def kinds(narrative: Story, events: Sequence[Event]) -> set[str]:
     """Return the kinds of the anomalies that ``found`` returns."""
-    return {anomaly.kind for anomaly in found(story, events)}
+    return {anomaly.kind for anomaly in found(narrative, events)}
 
 
-def found(story: Story, events: Sequence[Event]) -> tuple[Anomaly, ...]:
+def found(narrative: Story, events: Sequence[Event]) -> tuple[Anomaly, ...]:
     """Check the availability of a run that ends at 1000 ns, and return the anomalies.
 
     Assert that each anomaly names the broken rule, at least one node, and a time.
     """
     end = Note(time=Nanos(1000), text="the end")
-    verdict = check_availability([*events, end], story, PATIENCE)
+    verdict = check_availability([*events, end], narrative, PATIENCE)
     if isinstance(verdict, Valid):
         return ()
     assert isinstance(verdict, Invalid), verdict
@@ -74,114 +74,114 @@ def test_a_cluster_that_goes_on_is_valid() -> None:
 
 
 def test_a_majority_in_peace_needs_a_leader() -> None:
-    story = quiet()
-    story["n0"].append(Stopped(at=200, reason="killed"))
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
     events = fault("kill", ("n0",), 200, 400)
-    assert kinds(story, events) == {"no leader"}
-    story["n1"].append(RoleChanged(at=250, role="leader", term=2))
-    assert kinds(story, events) == set()
+    assert kinds(narrative, events) == {"no leader"}
+    narrative["n1"].append(RoleChanged(at=250, role="leader", term=2))
+    assert kinds(narrative, events) == set()
 
 
 def test_nobody_needs_to_lead_while_hearsay_and_its_proxies_do_not_run() -> None:
-    story = quiet()
-    story["n0"].append(RoleChanged(at=300, role="follower", term=1))
-    story["n1"].append(RoleChanged(at=750, role="leader", term=2))
-    assert kinds(story, []) == {"needless election"}
-    assert kinds(story, [Note(time=Nanos(700), text="", stalled_ns=450)]) == set()
+    narrative = quiet()
+    narrative["n0"].append(RoleChanged(at=300, role="follower", term=1))
+    narrative["n1"].append(RoleChanged(at=750, role="leader", term=2))
+    assert kinds(narrative, []) == {"needless election"}
+    assert kinds(narrative, [Note(time=Nanos(700), text="", stalled_ns=450)]) == set()
 
 
 def test_a_leader_that_crashed_leads_no_more_when_it_is_back() -> None:
-    story = quiet()
-    story["n0"].append(booted(400))
+    narrative = quiet()
+    narrative["n0"].append(booted(400))
     events = fault("kill", ("n0",), 380, 401)
-    assert kinds(story, events) == {"no leader"}
-    story["n2"].append(RoleChanged(at=460, role="leader", term=2))
-    assert kinds(story, events) == set()
+    assert kinds(narrative, events) == {"no leader"}
+    narrative["n2"].append(RoleChanged(at=460, role="leader", term=2))
+    assert kinds(narrative, events) == set()
 
 
 def test_a_leader_leads_on_until_it_crashes_although_nothing_tells_of_it() -> None:
-    story = quiet()
-    story["n0"].append(booted(900))
-    assert kinds(story, fault("kill", ("n0",), 880, 901)) == set()
+    narrative = quiet()
+    narrative["n0"].append(booted(900))
+    assert kinds(narrative, fault("kill", ("n0",), 880, 901)) == set()
 
 
 def test_a_leader_is_there_until_the_very_moment_of_its_fault() -> None:
-    story = quiet()
-    story["n0"] += [booted(PATIENCE.elect), RoleChanged(at=150, role="leader", term=2)]
-    events = fault("kill", ("n0",), PATIENCE.elect, PATIENCE.elect)
-    assert kinds(story, events) == set()
+    narrative = quiet()
+    narrative["n0"] += [booted(PATIENCE.election_ns), RoleChanged(at=150, role="leader", term=2)]
+    events = fault("kill", ("n0",), PATIENCE.election_ns, PATIENCE.election_ns)
+    assert kinds(narrative, events) == set()
 
 
 def test_a_fault_shorter_than_patience_needs_none() -> None:
-    story = quiet()
-    story["n0"] += [
+    narrative = quiet()
+    narrative["n0"] += [
         Stopped(at=200, reason="killed"),
         booted(290),
         RoleChanged(at=300, role="leader", term=2),
     ]
-    assert kinds(story, fault("kill", ("n0",), 200, 290)) == set()
+    assert kinds(narrative, fault("kill", ("n0",), 200, 290)) == set()
 
 
 def test_nothing_is_expected_without_a_majority_in_peace_or_in_loss() -> None:
-    story = quiet()
-    story["n0"].append(RoleChanged(at=200, role="follower", term=1))
-    story["n1"].append(RoleChanged(at=450, role="leader", term=2))
+    narrative = quiet()
+    narrative["n0"].append(RoleChanged(at=200, role="follower", term=1))
+    narrative["n1"].append(RoleChanged(at=450, role="leader", term=2))
     for events in (
         fault("lossy", ("n0",), 150, 400),
         fault("partition:isolate", ("n1", "n2"), 150, 400),
         fault("damage:wipe", ("n1",), 50, 60),
     ):
-        assert kinds(story, events) == set(), events
+        assert kinds(narrative, events) == set(), events
 
 
 def test_nodes_may_wait_for_what_their_clocks_had_shown_before_they_went_back() -> None:
-    story = quiet()
-    story["n0"].append(Stopped(at=200, reason="killed"))
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
     killed = fault("kill", ("n0",), 200, 400)
-    assert kinds(story, [*fault("clock:strobe", ("n1",), 50, 100), *killed]) == set()
-    assert kinds(story, [*fault("clock:rate", ("n1",), 50, 100), *killed]) == {"no leader"}
+    assert kinds(narrative, [*fault("clock:strobe", ("n1",), 50, 100), *killed]) == set()
+    assert kinds(narrative, [*fault("clock:rate", ("n1",), 50, 100), *killed]) == {"no leader"}
 
 
 def test_a_leader_in_peace_is_not_replaced() -> None:
-    story = quiet()
-    story["n0"].append(TermAdopted(at=410, term=2))
-    story["n1"].append(RoleChanged(at=420, role="leader", term=2))
-    story["n2"].append(TermAdopted(at=405, term=2))
-    (anomaly,) = found(story, fault("partition:isolate", ("n2",), 200, 400))
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"].append(RoleChanged(at=420, role="leader", term=2))
+    narrative["n2"].append(TermAdopted(at=405, term=2))
+    (anomaly,) = found(narrative, fault("partition:isolate", ("n2",), 200, 400))
     assert anomaly.kind == "needless election"
     assert anomaly.explanation.endswith(": n2 had begun term 2 at 0.000 s")
     assert anomaly.nodes == ("n2",), "not the leader, which had to obey"
-    assert kinds(story, fault("partition:isolate", ("n0",), 395, 408)) == set()
+    assert kinds(narrative, fault("partition:isolate", ("n0",), 395, 408)) == set()
 
 
 def test_a_leader_that_was_handed_over_is_meant_to_go() -> None:
-    story = quiet()
-    story["n0"].append(TermAdopted(at=410, term=2))
-    story["n1"] += [
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"] += [
         RoleChanged(at=405, role="candidate", term=2),
         RoleChanged(at=420, role="leader", term=2),
     ]
-    assert kinds(story, fault("membership:transfer", ("n1",), 421, 421)) == set()
+    assert kinds(narrative, fault("membership:transfer", ("n1",), 421, 421)) == set()
 
 
 def test_how_a_node_was_chosen_does_not_matter() -> None:
     note = "random node, because no leader is known"
-    story = quiet()
-    story["n0"].append(TermAdopted(at=500, term=2))
-    story["n1"].append(RoleChanged(at=510, role="leader", term=2))
-    assert kinds(story, fault("membership:transfer", ("n1",), 520, 560, note)) == set()
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=500, term=2))
+    narrative["n1"].append(RoleChanged(at=510, role="leader", term=2))
+    assert kinds(narrative, fault("membership:transfer", ("n1",), 520, 560, note)) == set()
     led_on = quiet()
     cut = fault("partition:isolate", ("n0",), 200, 250, f"{note}; n0 <-x-> n1")
     assert kinds(led_on, cut) == {"leads without a majority"}
 
 
 def test_node_asked_to_lead_has_to_win() -> None:
-    story = quiet()
-    story["n0"].append(TermAdopted(at=410, term=2))
-    story["n1"].append(RoleChanged(at=405, role="candidate", term=2))
-    story["n2"].append(RoleChanged(at=450, role="leader", term=3))
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"].append(RoleChanged(at=405, role="candidate", term=2))
+    narrative["n2"].append(RoleChanged(at=450, role="leader", term=3))
     events = fault("membership:transfer", ("n1",), 451, 451)
-    (anomaly,) = found(story, events)
+    (anomaly,) = found(narrative, events)
     assert anomaly.kind == "leadership transfer failed"
     assert anomaly.nodes == ("n0",), "the leader chose whom to ask"
     assert anomaly.explanation == (
@@ -190,14 +190,14 @@ def test_node_asked_to_lead_has_to_win() -> None:
 
 
 def test_a_leader_that_is_cut_off_gives_up() -> None:
-    story = quiet()
+    narrative = quiet()
     events = fault("partition:isolate", ("n0",), 200, 250)
-    assert kinds(story, events) == {"leads without a majority"}
-    story["n0"] += [
+    assert kinds(narrative, events) == {"leads without a majority"}
+    narrative["n0"] += [
         RoleChanged(at=215, role="follower", term=1),
         RoleChanged(at=260, role="leader", term=2),
     ]
-    assert kinds(story, events) == set()
+    assert kinds(narrative, events) == set()
 
 
 @pytest.mark.parametrize(
@@ -231,46 +231,46 @@ def test_one_whose_links_are_only_slow_may_lead_on() -> None:
 
 
 def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
-    story = quiet()
-    story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
-    assert kinds(story, ()) == {"nothing is committed"}
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    assert kinds(narrative, ()) == {"nothing is committed"}
     for node in ("n0", "n1"):
-        story[node].append(Committed(at=310, index=1, term=1, leader_term=None))
-    assert kinds(story, ()) == {"a node falls behind"}
-    assert kinds(story, fault("kill", ("n2",), 100, 150)) == set()
-    story["n2"].append(Committed(at=329, index=1, term=1, leader_term=None))
-    assert kinds(story, ()) == set()
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    assert kinds(narrative, ()) == {"a node falls behind"}
+    assert kinds(narrative, fault("kill", ("n2",), 100, 150)) == set()
+    narrative["n2"].append(Committed(at=329, index=1, term=1, leader_term=None))
+    assert kinds(narrative, ()) == set()
 
 
 def test_a_snapshot_brings_what_it_replaces() -> None:
-    story = quiet()
-    story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     for node in ("n0", "n1"):
-        story[node].append(Committed(at=310, index=1, term=1, leader_term=None))
-    story["n2"].append(SnapshotInstalled(at=320, index=1, term=1, log_digest=0, image_digest=0))
-    assert kinds(story, ()) == set()
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    narrative["n2"].append(SnapshotInstalled(at=320, index=1, term=1, log_digest=0, image_digest=0))
+    assert kinds(narrative, ()) == set()
 
 
 def test_whoever_the_leader_does_not_hear_gets_entries_all_the_same() -> None:
-    story = quiet()
-    story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     for node in ("n0", "n1"):
-        story[node].append(Committed(at=310, index=1, term=1, leader_term=None))
-    assert kinds(story, fault("partition:shun", ("n2",), 200, 400)) == {"a node falls behind"}
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    assert kinds(narrative, fault("partition:shun", ("n2",), 200, 400)) == {"a node falls behind"}
 
 
 def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
-    story = quiet()
-    story["n0"] += [
+    narrative = quiet()
+    narrative["n0"] += [
         RoleChanged(at=405, role="follower", term=1),
         RoleChanged(at=705, role="leader", term=2),
     ]
     shunned = fault("partition:shun", ("n2",), 380, 700)
-    assert kinds(story, shunned) == {"needless election", "no leader"}
+    assert kinds(narrative, shunned) == {"needless election", "no leader"}
     for kind in ("partition:isolate", "kill", "partition:shun"):
         began, ended = fault(kind, ("n1",), 390, 690)
         began, ended = replace(began, fault=1), replace(ended, fault=1)
-        assert kinds(story, [shunned[0], began, ended, shunned[1]]) == set(), kind
+        assert kinds(narrative, [shunned[0], began, ended, shunned[1]]) == set(), kind
 
 
 def test_time_outs_are_drawn() -> None:
@@ -287,24 +287,26 @@ def test_time_outs_are_drawn() -> None:
             ]
         return events
 
-    story = quiet()
-    story["n1"] = campaigns([100] * 5)
-    assert kinds(story, ()) == {"election time-outs are not random"}
-    assert kinds(story, fault("pause", ("n1",), 350, 400)) == set(), "the fault chose the moment"
-    story["n1"] = campaigns([100, 100, 100, 100, 150])
-    assert kinds(story, ()) == set()
-    story["n1"] = campaigns([100] * 4)
-    assert kinds(story, ()) == set()
+    narrative = quiet()
+    narrative["n1"] = campaigns([100] * 5)
+    assert kinds(narrative, ()) == {"election time-outs are not random"}
+    assert kinds(narrative, fault("pause", ("n1",), 350, 400)) == set(), (
+        "the fault chose the moment"
+    )
+    narrative["n1"] = campaigns([100, 100, 100, 100, 150])
+    assert kinds(narrative, ()) == set()
+    narrative["n1"] = campaigns([100] * 4)
+    assert kinds(narrative, ()) == set()
 
 
 def test_a_node_that_died_is_not_waited_for() -> None:
-    story = quiet()
-    story["n2"].append(Stopped(at=100, reason="broken"))
-    story["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    narrative = quiet()
+    narrative["n2"].append(Stopped(at=100, reason="broken"))
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     for node in ("n0", "n1"):
-        story[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
     death = NodeDied(time=Nanos(100), node="n2", status="broken", last_lines=())
-    assert kinds(story, [death]) == set()
+    assert kinds(narrative, [death]) == set()
 
 
 def test_a_run_too_short_for_any_leader_says_nothing() -> None:

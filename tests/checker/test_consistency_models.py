@@ -10,10 +10,10 @@ from hearsay.checker.consistency_models import (
     ALIASES,
     IMPLIES,
     RULES_OUT,
+    canonical_model_name,
     implied_by,
-    in_order,
-    model_named,
     ruled_out_by,
+    sort_by_strength,
     strongest_without,
     weakest_of,
 )
@@ -92,7 +92,7 @@ def test_ruled_out_models_come_weakest_first() -> None:
     assert out[0] == "repeatable-read"
     assert out[-1] == "strict-serializable"
     assert weakest_of(out) == ("repeatable-read",)
-    assert in_order(IMPLIES)[-1] == "strict-serializable"
+    assert sort_by_strength(IMPLIES)[-1] == "strict-serializable"
 
 
 def test_the_strongest_models_still_possible_are_not_implied_by_others() -> None:
@@ -104,9 +104,9 @@ def test_the_strongest_models_still_possible_are_not_implied_by_others() -> None
 
 @pytest.mark.parametrize("name", ["SI", "si", "PL-3", "Strict-1SR", "snapshot_isolation"])
 def test_aliases_are_known_in_any_case(name: str) -> None:
-    assert model_named(name) in IMPLIES
+    assert canonical_model_name(name) in IMPLIES
 
 
 def test_an_unknown_name_is_refused() -> None:
     with pytest.raises(KeyError):
-        model_named("eventual")
+        canonical_model_name("eventual")

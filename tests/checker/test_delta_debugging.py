@@ -1,4 +1,4 @@
-"""``ddmin`` finds the items that cause a failure; ``descend`` greedily simplifies a value."""
+"""``ddmin`` finds the items that cause a failure; ``shrink_greedily`` greedily simplifies a value."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.checker.delta_debugging import ddmin, descend
+from hearsay.checker.delta_debugging import ddmin, shrink_greedily
 
 ITEMS = tuple(range(40))
 
@@ -33,9 +33,9 @@ def test_nothing_is_left_of_what_fails_without_it() -> None:
 
 
 def test_a_single_culprit_is_found_with_few_questions() -> None:
-    asked = Asked(29)
-    assert ddmin(ITEMS, asked) == (29,)
-    assert asked.questions < 20
+    requested = Asked(29)
+    assert ddmin(ITEMS, requested) == (29,)
+    assert requested.questions < 20
 
 
 @given(st.sets(st.sampled_from(ITEMS), min_size=1))
@@ -66,5 +66,5 @@ def test_descent_takes_the_first_simpler_value_that_fails_until_none_does() -> N
         seen.append(value)
         return value >= 13
 
-    assert descend(100, halves_and_less, fails) == 13
+    assert shrink_greedily(100, halves_and_less, fails) == 13
     assert seen[:3] == [50, 25, 12]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.failover import attempts_of, check_failover, missing_failover
+from hearsay.checker.failover import check_failover, explain_missing_failover, failover_attempts
 from hearsay.histories.cluster.event import Settled
 from tests.checker.test_outages import NODES, at, fault
 
@@ -16,23 +16,23 @@ from tests.checker.test_outages import NODES, at, fault
 def test_a_single_run_must_have_tried_for_long_or_often(
     seconds: int, times: int, is_doubted: bool
 ) -> None:
-    attempts = list(attempts_of(fault("kill", "n0", span=(0, seconds)), NODES)) * times
+    attempts = list(failover_attempts(fault("kill", "n0", span=(0, seconds)), NODES)) * times
     assert (check_failover(attempts) is not None) == is_doubted
-    assert missing_failover(attempts)
+    assert explain_missing_failover(attempts)
 
 
 @pytest.mark.parametrize(("kind", "counts"), [("pause", True), ("kill:terminate", False)])
 def test_one_failover_is_enough_but_not_a_handover(kind: str, counts: bool) -> None:
     began, ended = fault(kind, "n0", span=(20, 21), number=1)
     events = [*fault("kill", "n0"), began, replace(ended, successor="n1")]
-    assert (check_failover(list(attempts_of(events, NODES))) is None) == counts
+    assert (check_failover(list(failover_attempts(events, NODES))) is None) == counts
 
 
 @pytest.mark.parametrize("leader", ["n0", "n1"])
 def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
     settled = Settled(time=at(9), settled=True, detail="", leader=leader)
-    attempts = list(attempts_of([*fault("kill", "n0", span=(1, 2)), settled], NODES))
-    assert bool(missing_failover(attempts)) == (leader == "n0")
+    attempts = list(failover_attempts([*fault("kill", "n0", span=(1, 2)), settled], NODES))
+    assert bool(explain_missing_failover(attempts)) == (leader == "n0")
 
 
 @pytest.mark.parametrize(
@@ -40,4 +40,4 @@ def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
     [("n0", 3, 1), ("n0", 2, 1), ("n0", 1, 0), ("n1", 2, 0), ("n0 n1", 3, 0), ("n0 n1", 2, 0)],
 )
 def test_an_attempt_leaves_a_majority_or_a_standby(victims: str, size: int, count: int) -> None:
-    assert len(list(attempts_of(fault("kill", *victims.split()), NODES[:size]))) == count
+    assert len(list(failover_attempts(fault("kill", *victims.split()), NODES[:size]))) == count

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.checker.anomaly_times import in_time
+from hearsay.checker.anomaly_times import with_anomaly_times
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation_parser import parse_history
 
@@ -12,7 +12,7 @@ HISTORY = parse_history(
 
 
 def moments(*anomalies: Anomaly) -> list[int | None]:
-    dated = in_time(Invalid(anomalies), HISTORY)
+    dated = with_anomaly_times(Invalid(anomalies), HISTORY)
     assert isinstance(dated, Invalid)
     return [each.at for each in dated.anomalies]
 

@@ -12,10 +12,10 @@ import pytest
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
-from hearsay.checker.model import has_values
+from hearsay.checker.model import is_value_model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import (
@@ -29,21 +29,21 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
-    answers_with,
     function_of,
     functions_of,
+    is_valid_answer_count,
     observes,
 )
-from hearsay.histories.columns import SAMPLES
+from hearsay.histories.columns import SAMPLE_CALLS
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 from tests.ops import op_of
 
 CALLS = (
-    *SAMPLES,
+    *SAMPLE_CALLS,
     Txn("", (Read("x"), Read("y"))),
     Txn("", (Write("x", 1),)),
     Txn("", (Append("x", 1), Read("y"))),
@@ -62,9 +62,9 @@ def checkers() -> Iterator[tuple[str, Checker]]:
         model = make(None)
         yield f"model {name}", LinearizabilityChecker(model)
         for condition in Condition:
-            if condition is Condition.SEQUENTIAL or has_values(model):
+            if condition is Condition.SEQUENTIAL or is_value_model(model):
                 yield f"{condition.value} {name}", WeakerChecker(model, condition)
-    for name in PEERS:
+    for name in WORKLOAD_ALIASES:
         for checker in check_spec_of(CheckOptions(workload=name)).checkers:
             yield f"history of {name}", checker
     for name, workload in WORKLOADS.items():
@@ -83,12 +83,12 @@ def judged(checker: Checker, exchanges: Iterable[tuple[Call, Outcome]]) -> Verdi
     )
     try:
         return checker.check(history, Budget())
-    except (ForeignCall, MalformedHistory) as error:
+    except (UnknownCall, MalformedHistory) as error:
         return Inconclusive(Cause.NOTHING_TO_CHECK, str(error))
 
 
 def answers(call: Call, outcome: Outcome) -> bool:
-    return not isinstance(outcome, Ok) or answers_with(call, len(outcome.values))
+    return not isinstance(outcome, Ok) or is_valid_answer_count(call, len(outcome.values))
 
 
 @pytest.mark.parametrize("kind", BLIND)
@@ -110,12 +110,12 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
         )
 
 
-@pytest.mark.parametrize("name", dict.fromkeys((*WORKLOADS, *PEERS)))
+@pytest.mark.parametrize("name", dict.fromkeys((*WORKLOADS, *WORKLOAD_ALIASES)))
 def test_the_calls_of_another_workload_are_never_valid(name: str) -> None:
     spec = check_spec_of(CheckOptions(workload=name))
     known = spec.codec.vocabulary
     for call in CALLS:
-        if known.knows(call) or known.steps.issuperset(functions_of(call)):
+        if known.allows(call) or known.steps.issuperset(functions_of(call)):
             continue  # A single step is a transaction, too.
         for count in range(3):
             outcome = Ok(*((1,) * count))
@@ -139,7 +139,7 @@ OBSERVING = {
 """The names of the calls whose answers may reveal the state; transactions are not listed."""
 
 
-@pytest.mark.parametrize("call", SAMPLES, ids=function_of)
+@pytest.mark.parametrize("call", SAMPLE_CALLS, ids=function_of)
 def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Call) -> None:
     f = function_of(call)
     ops = [

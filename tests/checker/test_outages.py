@@ -19,9 +19,9 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     NodeDied,
     Note,
-    Opened,
 )
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
@@ -63,12 +63,12 @@ def journal(
         process, ended = ProcessId(op), Nanos(at(max(second, end)) + MS)
         timed.append(Invoked(time=at(second), op=op, process=process, call=Write("k", op)))
         timed.append(Completed(time=ended, op=op, process=process, outcome=outcome, node=node))
-    events: list[Event] = [Opened(), *sorted(timed, key=lambda it: it.time)]
+    events: list[Event] = [JournalHeader(), *sorted(timed, key=lambda it: it.time)]
     return events, history_of(Journal(events=tuple(events), file="journal.jsonl", torn=None))
 
 
 def longest_s(events: list[Event], history: History) -> int:
-    return round(max((it.length for it in stalls_of(events, history, NODES)), default=0) / 1e9)
+    return round(max((it.duration_ns for it in stalls_of(events, history, NODES)), default=0) / 1e9)
 
 
 @pytest.mark.parametrize(
@@ -178,6 +178,6 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
         "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 40 between;"
         " longest stall 5.4 s"
     )
-    assert impact.deposing == {"kill", "pause"}
+    assert impact.attempt_kinds == {"kill", "pause"}
     assert impact.failed_over == {"kill"}
     assert ((impact + impact).faults, (impact + impact).stall_ns) == (6, impact.stall_ns)

@@ -7,7 +7,7 @@ import pytest
 import hearsay
 
 
-def judged(availability: str, *ends: str) -> hearsay.Judgement:
+def judged(availability: str, *ends: str) -> hearsay.Result:
     steps = [
         {"process": process, "type": kind, "f": "write", "key": "k", "value": process}
         for process, end in enumerate(("ok",) * 6 + ends)

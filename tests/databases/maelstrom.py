@@ -44,5 +44,5 @@ def with_program(arguments: str, program: str) -> str:
     return re.sub(r"bin=\S+", lambda _: shlex.quote(f"bin={program}"), arguments)
 
 
-def with_mistake(arguments: str, mistake: str) -> str:
-    return with_program(arguments, f"examples/maelstrom/wrong.py {mistake}")
+def with_mistake(arguments: str, user_error: str) -> str:
+    return with_program(arguments, f"examples/maelstrom/wrong.py {user_error}")

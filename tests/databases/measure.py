@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import typer
 
-from hearsay.base.files import replace_file
+from hearsay.base.files import write_atomically
 from hearsay.base.wall_clock import utc_now
 from tests.databases import record
 from tests.databases.page import pages_of
@@ -67,7 +67,7 @@ def findings(
 def pages() -> None:
     """Bring the track record and the pages of the databases up to date."""
     for page, text in pages_of(record.read()).items():
-        replace_file(page, text.encode())
+        write_atomically(page, text.encode())
 
 
 def _note(name: str, result: Tries, *, write: bool) -> None:

@@ -138,7 +138,10 @@ TRIALS: Final = (
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults disk:full --time 10"),
     *map(Trial, dict.fromkeys(_CHALLENGES.values())),
-    *(Trial(with_mistake(_CHALLENGES[name], mistake), found) for name, mistake, found in MISTAKES),
+    *(
+        Trial(with_mistake(_CHALLENGES[name], user_error), found)
+        for name, user_error, found in MISTAKES
+    ),
     Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,clock:skew"),
     Trial(f"{_CHALLENGES['5b']} --faults kill,pause"),
 )
@@ -172,12 +175,12 @@ def passes(trial: Trial) -> bool:
     except Unavailable as error:
         print(f"UNRUN hearsay run {trial.arguments}\n      {error}", flush=True)
         return False
-    said = f"hearsay run {trial.arguments}\n      run {number}: {result.headline}\n"
+    message = f"hearsay run {trial.arguments}\n      run {number}: {result.headline}\n"
     if result.is_expected:
-        print(f"ok    {said}", end="", flush=True)
+        print(f"ok    {message}", end="", flush=True)
     else:
         expected = trial.found or "Valid"
-        print(f"WRONG {said}      expected: {expected}\n{result.said}", end="", flush=True)
+        print(f"WRONG {message}      expected: {expected}\n{result.said}", end="", flush=True)
     return result.is_expected
 
 

@@ -37,8 +37,8 @@ from tests.directed import describe
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (
     trace.Persisted,
-    trace.PositionTold,
-    trace.VoteTold,
+    trace.PositionSent,
+    trace.VoteSent,
     trace.Appended,
     trace.Applied,
     trace.SourceChosen,
@@ -176,15 +176,15 @@ class Actor:
         sound = self.disk.log[: self.damaged - self.disk.base.index - 1]
         raise DamagedStorage(f"entry {self.damaged} is damaged", replace(self.disk, log=sound))
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if not self._reaches("persist"):
             return
         if self.sync_fails:
             raise SyncFailed("the sync of a write failed")
         if self.slow:
-            self._writing = (persist, durable)
+            self._writing = (persist, on_durable)
         else:
-            self._write(persist, durable)
+            self._write(persist, on_durable)
 
     def _write(self, persist: Persist, durable: Callable[[], None]) -> None:
         self.world.say(f"  {describe.effect(persist)}")

@@ -10,7 +10,7 @@ from typing import assert_never
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.describe import body, entries, entry, position
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
-from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, Record
+from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, RecordEvents
 from hearsay.system_under_test.gossip_raft.core.types import Entry, HardState, Snapshot
 
 
@@ -52,7 +52,7 @@ def persist(p: Persist) -> str:
 
 def effect(e: Effect) -> str:
     match e:
-        case Record(events=events):
+        case RecordEvents(events=events):
             return "; ".join(map(event, events))
         case Persist():
             return persist(e)
@@ -79,7 +79,7 @@ def event(e: trace.NodeEvent) -> str:
             return f"becomes {role} of term {term}"
         case trace.Voted(term=term, candidate=candidate):
             return f"votes for {candidate} in term {term}"
-        case trace.VoteTold(term=term, candidate=candidate):
+        case trace.VoteSent(term=term, candidate=candidate):
             return f"tells its vote for {candidate} in term {term}"
         case trace.Appended(index=index, term=term):
             return f"appends {term}/{index}"
@@ -87,7 +87,7 @@ def event(e: trace.NodeEvent) -> str:
             return f"truncates from {from_index}"
         case trace.Persisted(term=term, vote=voted):
             return f"persisted term={term} vote={voted or '-'} last={e.last_term}/{e.last_index}"
-        case trace.PositionTold(last_term=last_term, last_index=last_index):
+        case trace.PositionSent(last_term=last_term, last_index=last_index):
             return f"tells its position {last_term}/{last_index}"
         case trace.Committed(index=index, term=term, leader_term=leader_term):
             how = "learns" if leader_term is None else "decides"

@@ -120,11 +120,11 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
             case _:
                 pass
     found = []
-    for name, asked in transmissions.items():
-        answers = [h for sent in asked for h in _answers(world, name, sent.message)]
+    for name, requested in transmissions.items():
+        answers = [h for sent in requested for h in _answers(world, name, sent.message)]
         definite = [h for h in answers if isinstance(_result_of(h), Results | Values)]
         refused = [h for h in answers if isinstance(_result_of(h), NotLeader | Unavailable)]
-        body = asked[0].message.body
+        body = requested[0].message.body
         assert isinstance(body, PutEntries | ReadKeys)
         commands = body.commands if isinstance(body, PutEntries) else ()
         keys = body.keys if isinstance(body, ReadKeys) else ()
@@ -132,22 +132,22 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
             result = _result_of(definite[0])
             answer = result.results if isinstance(result, Results) else _values(result)
             ended = definite[0].moment
-            found.append(DirectedOperation(commands, keys, asked[0].moment, ended, answer))
-        elif isinstance(body, PutEntries) and len(refused) < len(asked):
-            found.append(DirectedOperation(commands, keys, asked[0].moment, inf, None))
+            found.append(DirectedOperation(commands, keys, requested[0].moment, ended, answer))
+        elif isinstance(body, PutEntries) and len(refused) < len(requested):
+            found.append(DirectedOperation(commands, keys, requested[0].moment, inf, None))
     return found
 
 
-def _answers(world: DirectedWorld, name: object, asked: Message) -> Iterator[Heard]:
+def _answers(world: DirectedWorld, name: object, requested: Message) -> Iterator[Heard]:
     for heard in world.answered:
         reply = heard.message
         if isinstance(reply.body, AckEntries):
             if reply.body.session == name and isinstance(name, Session):
                 yield heard
         elif (reply.target, reply.source, reply.request) == (
-            asked.source,
-            asked.target,
-            asked.request,
+            requested.source,
+            requested.target,
+            requested.request,
         ):
             yield heard
 

@@ -470,8 +470,8 @@ class DirectedWorld:
 
     def _waiting_at(self, node: str) -> int:
         answered = {(heard.message.target, heard.message.request) for heard in self.answered}
-        asked = [heard.message for heard in self.asked if heard.message.target == node]
-        return sum((message.source, message.request) not in answered for message in asked)
+        requested = [heard.message for heard in self.asked if heard.message.target == node]
+        return sum((message.source, message.request) not in answered for message in requested)
 
     def _do_claim(self, words: list[str]) -> None:
         up = {str(name): one.host.node.status for name, one in self.actors.items() if one.host}

@@ -15,7 +15,7 @@ from msgspec import NODEFAULT, structs
 
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known import KnownFailure
-from hearsay.campaign.spec import Fresh, Matrix, Spec, known_of, read_spec
+from hearsay.campaign.spec import FreshSeeds, Matrix, Spec, known_failures_of, read_spec
 from hearsay.runs.options import OPTIONS
 from tests.golden_files import GoldenFiles
 from tests.processes import ROOT
@@ -29,7 +29,7 @@ WORDS = {
     bool: "boolean",
     tuple: "list",
     dict: "table",
-    Fresh: "table",
+    FreshSeeds: "table",
 }
 
 
@@ -43,8 +43,8 @@ def table_of(kind: Any) -> Iterator[str]:
             default = "required" if field.required else None
             if field.default not in (NODEFAULT, None, "", ()):
                 default = json.dumps(field.default).removesuffix(".0")
-            said = words_for(field.type) + (f" ({default})" if default else "")
-            yield f"| `{field.name}` | {said} | {meanings[field.name]} |"
+            message = words_for(field.type) + (f" ({default})" if default else "")
+            yield f"| `{field.name}` | {message} | {meanings[field.name]} |"
     if kind is Matrix:
         names = ", ".join(f"`{field.name}`" for field in fields if field.name in options)
         yield from ("", f"It also takes a value or a list for {names}.")
@@ -76,4 +76,4 @@ def test_the_examples_on_the_page_can_be_read(tmp_path: Path) -> None:
     (tmp_path / "known-failures.toml").write_text(known)
     spec, _ = read_spec(tmp_path / "nightly.toml")
     assert spec.budget.seconds == 1800
-    assert len(known_of(spec)) == 1
+    assert len(known_failures_of(spec)) == 1

@@ -18,7 +18,7 @@ from tests.processes import ROOT
 from tests.tidy.source_tree import parsed
 
 CHALLENGES = challenges()
-FOUND = {mistake: found for _, mistake, found in MISTAKES}
+FOUND = {user_error: found for _, user_error, found in MISTAKES}
 SHORT = ("--time", "1", "--rate", "200", "--faults", "none", "--seed", "1")
 
 

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from hearsay.cli.command_classes import use_our_commands
+from hearsay.cli.command_classes import install_command_classes
 from hearsay.cli.main import main
 from hearsay.cli.options import EPILOG, duration_option
 from hearsay.runs.system_table import BUILT_IN, check_nodes
@@ -77,7 +77,7 @@ def explore(
     raise typer.Exit(run_explore(chosen))
 
 
-use_our_commands(app)
+install_command_classes(app)
 
 if __name__ == "__main__":
     main(app)

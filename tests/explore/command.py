@@ -20,8 +20,8 @@ from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
 from hearsay.report.text import COLOURS
-from hearsay.runs.limits import not_a_bug
-from hearsay.runs.verdict_file import of_verdict, sentence
+from hearsay.runs.limits import unknown_bug_message
+from hearsay.runs.verdict_file import exit_code_of, verdict_message
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.explore.macro_step import MacroStep
 from tests.explore.schedule import (
@@ -51,7 +51,7 @@ class ExploreOptions:
     def scope(self) -> Scope:
         """Return the bounds of the search; raise ``BadInput`` if ``--bug`` names no known bug."""
         if self.bug is not None and self.bug not in CATALOGUE:
-            raise BadInput(f"--bug: {not_a_bug(self.bug, CATALOGUE)}")
+            raise BadInput(f"--bug: {unknown_bug_message(self.bug, CATALOGUE)}")
         mutant = None if self.bug is None else CATALOGUE[self.bug]
         return Scope(
             nodes=self.nodes or (NODES if mutant is None else mutant.nodes_min),
@@ -67,19 +67,19 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
     console, scope = Terminal(), chosen.scope()
     if chosen.replay is not None:
         broken = _follow(console, scope, parse_schedule(chosen.replay, scope.nodes))
-        said = f"Invalid: {', '.join(broken)}" if broken else "This schedule breaks no rule."
-        console.print(said, style=f"bold {COLOURS['invalid' if broken else 'valid']}")
+        message = f"Invalid: {', '.join(broken)}" if broken else "This schedule breaks no rule."
+        console.print(message, style=f"bold {COLOURS['invalid' if broken else 'valid']}")
         return ExitCode.INVALID if broken else ExitCode.VALID
     explored = _explore(console, scope, chosen)
     if explored.broken:
         _say_broken(console, scope, explored)
         return ExitCode.INVALID
     verdict = _verdict(explored, is_full=explored.states >= chosen.states)
-    said, style = style_verdict(verdict, sentence(verdict), chosen.bug)
-    console.print(said, style=style)
+    message, style = style_verdict(verdict, verdict_message(verdict), chosen.bug)
+    console.print(message, style=style)
     if isinstance(verdict, Valid):  # There is no run that could be explained later.
         console.print(f"  {verdict.note}")
-    return of_verdict(verdict)
+    return exit_code_of(verdict)
 
 
 def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored:

@@ -75,7 +75,7 @@ def endings(
     nodes = tuple(range(len(rests)))
     # Stop after this many messages in a row that change nothing. Each hop between nodes may take
     # four: a heartbeat, a pull, and the answers to both.
-    patience = max(1, 4 * (len(rests) - 1))
+    timeout = max(1, 4 * (len(rests) - 1))
     ways = [frozenset[int]()]
     for lost in ways:
         members = [Participant(kind, node, rest) for node, rest in enumerate(rests)]
@@ -83,7 +83,7 @@ def endings(
         for number, is_race in take_macro_step(members, opening, lost):
             ending = _ending(members, crashes=crashes)
             idle = idle + 1 if ending == latest else 0
-            if idle == patience:
+            if idle == timeout:
                 break  # The nodes would go on for ever without changing state.
             if not idle:
                 latest = ending

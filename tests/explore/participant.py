@@ -232,14 +232,14 @@ class Participant:
             vote = Vote(term=Term(rest.term), granted=True, pre_vote=pre_vote)
             for peer in voters:
                 self._hear(peer, Report(rest.term - pre_vote, ORIGIN), vote, counter)
-        asked = self.sent
+        requested = self.sent
         while len(self._log) < len(rest.log):
             self.write()
         self.be_silent()  # Let time pass, so that its voters no longer count as recently heard.
         for peer, report in enumerate(rest.reports):
             if report is not None:
                 self._hear(peer, report, UpdatePosition(), 3)
-        self.sent = asked
+        self.sent = requested
 
     def _hear(self, peer: Number, report: Report, body: Body, counter: int) -> None:
         name, life, term = name_of(peer), Incarnation(1), Term(report.term)
@@ -264,7 +264,7 @@ class Participant:
     def load(self) -> DurableState:
         return self._disk
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         before, after = self._disk.hard, persist.hard
         if after.term < before.term:
             self._broken = self._broken or Invariant.TERMS.kind
@@ -274,9 +274,9 @@ class Participant:
         if persist.entries or persist.truncate_from is not None:
             self._log = log_of(self._disk.log)
         if self._storage is None:
-            durable()
+            on_durable()
         else:
-            self._storage.persist(persist, durable)
+            self._storage.persist(persist, on_durable)
 
     def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         for event in events:
@@ -299,6 +299,6 @@ class _Disk:
     def load(self) -> DurableState:
         return self._state
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         self._state = persist.applied_to(self._state)
-        durable()
+        on_durable()

@@ -35,10 +35,10 @@ def test_a_violation_comes_with_a_command_that_shows_it_again(
 ) -> None:
     wrong = replace(TINY, bug="votes-twice")
     assert run_explore(wrong) is ExitCode.INVALID
-    said = capsys.readouterr().out
-    assert "Invalid: one vote a term" in said
-    assert "votes for n0 in term 1" in said
-    *_, steps = shlex.split(said.splitlines()[-1])
+    message = capsys.readouterr().out
+    assert "Invalid: one vote a term" in message
+    assert "votes for n0 in term 1" in message
+    *_, steps = shlex.split(message.splitlines()[-1])
     assert run_explore(replace(wrong, replay=steps)) is ExitCode.INVALID
     assert "Invalid: one vote a term" in capsys.readouterr().out
     assert run_explore(replace(TINY, replay=steps)) is ExitCode.VALID

@@ -63,9 +63,9 @@ class Life:
         """Take one random step: deliver a message, or let a node time out or tick."""
         late = [
             message
-            for node, asked in self._asked.items()
+            for node, requested in self._asked.items()
             if self.nodes[node].rest().stands
-            for message in asked
+            for message in requested
         ]
         node = self._rng.choice(self.nodes)
         rest = node.rest()

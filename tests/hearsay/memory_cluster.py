@@ -20,7 +20,7 @@ from msgspec import structs
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import (
@@ -32,16 +32,16 @@ from hearsay.histories.call import (
     Read,
     Transfer,
     Txn,
-    answers_with,
+    is_valid_answer_count,
 )
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.judging.analysis import checks_of
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CONDITIONS
 from hearsay.lab.cluster.requests import outcome_of, request_of
-from hearsay.planning.driver_setup import driver_of, opening_of
+from hearsay.planning.driver_setup import journal_header, make_driver
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
@@ -119,27 +119,27 @@ class Manners:
 def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
     """Run ``options``, which has no faults, and return the journal."""
     schedule = resolve(options).schedule
-    driver = driver_of(options, workload_of(options), schedule)
+    driver = make_driver(options, workload_of(options), schedule)
     run = Run(driver, instant, settle_after=manners.lag + manners.latency)
     cluster = _Cluster(run, options, manners)
     run.client, run.connected = cluster.called, cluster.has_caught_up
     if manners.interrupted_at is not None:
         run.at(manners.interrupted_at, lambda: driver.interrupt("interrupted", run.now))
-    return [opening_of(options, schedule), *run.run().events]
+    return [journal_header(options, schedule), *run.run().events]
 
 
 def judged_in_memory(options: RunOptions, manners: Manners) -> dict[str, Verdict]:
     """Run ``options``, and return the verdicts by the names of the checkers."""
     events = run_in_memory(options, manners)
     checks = checks_of(
-        checkers_of(options, workload_of(options)), events, pair(events), {}, Budget()
+        checkers_of(options, workload_of(options)), events, pair_events(events), {}, Budget()
     )
     return {name: check() for name, check in checks.items()}
 
 
 def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
     """Draw the options of a short run, and the latency and failure rates of a correct cluster."""
-    rng = derive(seed, "run in memory")
+    rng = derive_rng(seed, "run in memory")
     calls, rate_hz = rng.randint(5, 60), rng.choice((20.0, 100.0, 1000.0))
     settings = {
         option.name: _setting(rng, option) for option in options(workload) if rng.random() < 0.5
@@ -176,8 +176,8 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
 
 def _setting(rng: random.Random, option: Option) -> Setting:
     """Draw a setting; a number is at most twice its default, so that it suits a short run."""
-    if option.words:
-        return rng.choice(option.words)
+    if option.choices:
+        return rng.choice(option.choices)
     assert option.bounds is not None
     least, most = option.bounds
     return rng.randint(least, min(most, max(least + 5, 2 * int(option.default))))
@@ -205,7 +205,7 @@ class _Cluster:
         self._has_stale_reads = options.reads == Consistency.LOCAL.value
         self._manners = manners
         self._workers = options.concurrency
-        self._rng = rng = options.stream("memory cluster")
+        self._rng = rng = options.rng("memory cluster")
         self._log: list[Entry] = []
         self._written: list[Nanos] = []
         self._newest, self._old, self._age = _Replica(), _Replica(), rng.randint(1, 5)
@@ -246,7 +246,9 @@ class _Cluster:
 
     def _arrived(self, process: ProcessId, call: Call, *, is_heard: bool) -> None:
         outcome, run = self._executed(process, call), self._run
-        if self._errs(Defect.MIXES_ANSWERS) and answers_with(call, len(self._latest.values)):
+        if self._errs(Defect.MIXES_ANSWERS) and is_valid_answer_count(
+            call, len(self._latest.values)
+        ):
             outcome = self._latest
         self._latest = outcome if isinstance(outcome, Ok) else self._latest
         if is_heard:

@@ -12,28 +12,28 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.judging.analysis import analyze
-from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import CrashAt, Kill
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)
 """A crash that never happens: it is due after a million actions of the leader."""
 
 
-def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> Simulated:
+def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> SimulationResult:
     options = RunOptions(seed=1, time_s=5, rate_hz=50, concurrency=5)
     steps = [
-        Timed(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
+        TimedFault(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
         for at, fault in enumerate(faults)
     ]
     schedule = Schedule(steps=(*steps, heal_at(5 * SECOND)))
-    return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=3)))
+    return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=3)))
 
 
 def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:

@@ -9,28 +9,28 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
-from hearsay.lab.own_faults import SIMULATED
+from hearsay.lab.own_faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import Plan, simulate
-from hearsay.nemesis.faults.network import FlappingPrimary, Imposed
-from hearsay.nemesis.kinds import faults_of, is_usual
+from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
+from hearsay.nemesis.kinds import faults_of, is_default_variant
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
 ON_LINKS = [
     kind
-    for kind, forms in SIMULATED.supported().items()
-    if (not is_usual(kind) or kind.startswith("calls:"))
-    and any(isinstance(fault, Imposed | FlappingPrimary) for fault in faults_of(forms))
+    for kind, forms in SIMULATED_FAULTS.supported().items()
+    if (not is_default_variant(kind) or kind.startswith("calls:"))
+    and any(isinstance(fault, LinkConditionFault | FlappingPartition) for fault in faults_of(forms))
 ]
 
 
 @pytest.mark.parametrize("kind", ON_LINKS)
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
-    world = WorldOptions(nodes=options.nodes)
+    world = ClusterOptions(nodes=options.nodes)
     simulated = simulate(
-        Plan(options=options, schedule=plan_faults(options, SIMULATED), world=world)
+        Plan(options=options, schedule=plan_faults(options, SIMULATED_FAULTS), simulation=world)
     )
     began = [event for event in simulated.events if isinstance(event, FaultBegan)]
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]

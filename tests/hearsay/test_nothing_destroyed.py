@@ -11,15 +11,15 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
-from hearsay.campaign.conduct import sweep
-from hearsay.campaign.records import CampaignDirectory, Findings
-from hearsay.nemesis.disks.damage import NamedFiles
-from hearsay.runs.index import FILE_NAME, WORDS, RunFilter
+from hearsay.campaign.conduct import delete_orphan_runs
+from hearsay.campaign.records import CampaignDirectory, CampaignResults
+from hearsay.nemesis.disks.damage import DataFiles
+from hearsay.runs.index import FILE_NAME, VERDICTS, RunFilter
 from hearsay.runs.options import RunOptions
 from hearsay.runs.prune import prune
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
-from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 from hearsay.system_under_test.processes import linux
 from tests.checker.verdicts import valid
 from tests.commands import hearsay_here
@@ -47,7 +47,7 @@ def store(tmp_path: Path) -> Path:
     return tmp_path / "runs"
 
 
-@pytest.mark.parametrize("verdict", [None, *WORDS])
+@pytest.mark.parametrize("verdict", [None, *VERDICTS])
 @pytest.mark.parametrize("text", ['{"status": "done"}', "{}", "", '{"schema_version": 2}'])
 def test_pruning_spares_the_runs_of_other_programs(
     store: Path, text: str, verdict: str | None
@@ -71,7 +71,7 @@ def test_pruning_and_sweeping_follow_no_link(store: Path, outside: Path) -> None
     (store / "bank").symlink_to(foreign.path.parent)
     (store / FILE_NAME).symlink_to(outside / "file")
     assert [run.seed for run in prune(store, RunFilter(), keep=0)] == [1]
-    sweep(store, "nightly/1", Findings())
+    delete_orphan_runs(store, "nightly/1", CampaignResults())
     assert (store / "register" / "linked").exists()
     assert (store / FILE_NAME).is_symlink()
 
@@ -82,7 +82,7 @@ def test_the_clean_up_of_a_run_follows_no_link(store: Path, outside: Path, link:
     (run.nodes / "n0" / "deep").mkdir(parents=True)
     (log := run.nodes / "n0" / "server.log").touch()
     (run.path / link).symlink_to(outside)
-    run.drop_data()
+    run.delete_node_data()
     assert list(log.parent.iterdir()) == [log]
 
 
@@ -90,7 +90,7 @@ def test_the_clean_up_spares_nodes_that_were_moved_away(store: Path, outside: Pa
     run = stored(store, RunOptions(seed=1), valid())
     run.nodes.rmdir()
     run.nodes.symlink_to(outside)
-    run.drop_data()
+    run.delete_node_data()
 
 
 def test_a_file_named_latest_stays(store: Path) -> None:
@@ -125,13 +125,13 @@ def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path)
     (node / "wal").symlink_to(outside)
     (node / "file").symlink_to(outside / "file")
     (node / "second-name").hardlink_to(next(outside.glob("register/*/run.json")))
-    files, rng = NamedFiles(node, ("*", "wal/*")), random.Random(1)
+    files, rng = DataFiles(node, ("*", "wal/*")), random.Random(1)
     assert files.flip_bit(rng).effect is False
     (node / "own").write_text("data " * 100)
     assert files.flip_bit(rng).effect
     assert files.truncate(rng, "wal/*").effect is False
     assert files.wipe().effect
-    assert files.originals.mend()
+    assert files.backup.repair()
 
 
 def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Path) -> None:
@@ -139,20 +139,20 @@ def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Pat
     (point := run.nodes / "n0" / "data" / "shared files").mkdir(parents=True)
 
     def harm(_: object) -> None:
-        linux.mount(str(outside), str(point), flags=linux.BIND)
-        files, rng = NamedFiles(point.parents[1], ("**/*",)), random.Random(1)
+        linux.mount(str(outside), str(point), flags=linux.MS_BIND)
+        files, rng = DataFiles(point.parents[1], ("**/*",)), random.Random(1)
         assert files.flip_bit(rng).effect is False
         (own := point.with_name("own")).write_text("data")
         assert files.wipe().effect
         assert not own.exists()
-        assert files.originals.mend()
+        assert files.backup.repair()
         assert own.read_text() == "data"
-        run.drop_data()
+        run.delete_node_data()
         assert not own.exists()
-        RunStore(store).forget(run)
+        RunStore(store).delete(run)
 
     require_hosts()
-    isolated(harm)
+    call_in_namespaces(harm)
 
 
 def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:

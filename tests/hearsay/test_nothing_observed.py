@@ -20,14 +20,14 @@ from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.errors import HistoryError
 from hearsay.judging.check_spec import CONDITIONS, CheckOptions
 from hearsay.workloads.catalogue import WORKLOADS
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 from tests.sampling import deep_after
 
 pytestmark = pytest.mark.deep
 
 QUESTIONS: Final = (
     *(CheckOptions(model=name) for name in MODELS),
-    *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *PEERS))),
+    *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *WORKLOAD_ALIASES))),
     *(CheckOptions(model="register", consistency_models=(condition,)) for condition in CONDITIONS),
 )
 
@@ -70,10 +70,10 @@ def histories() -> Iterator[str]:
     form accepts only some kinds.
     """
     for call in CALLS:
-        asked = entry(0, 0, "invoke", *call)
-        yield asked
-        yield asked + entry(1, 0, "info", *call)
-        yield asked + entry(1, 0, "fail", *call)
+        requested = entry(0, 0, "invoke", *call)
+        yield requested
+        yield requested + entry(1, 0, "info", *call)
+        yield requested + entry(1, 0, "fail", *call)
     for call in CHANGES:
         changed = entry(0, 0, "invoke", *call) + entry(1, 0, "ok", *call)
         read = entry(2, 1, "invoke", "read", "nil")
@@ -90,29 +90,31 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
     return sorted(folder.iterdir())
 
 
-def code_of(path: Path, asked: CheckOptions) -> ExitCode:
+def code_of(path: Path, requested: CheckOptions) -> ExitCode:
     names = ("model", "workload", "initial")
-    given = {name: value for name in names if (value := getattr(asked, name)) is not None}
+    given = {name: value for name in names if (value := getattr(requested, name)) is not None}
     if given.get("initial", "unknown") != "unknown":
         given["initial"] = json.loads(given["initial"])
-    return check(path, consistency_model=asked.consistency_models, **given).exit_code
+    return check(path, consistency_model=requested.consistency_models, **given).exit_code
 
 
 @pytest.mark.parametrize(
     "asked",
     deep_after(len(MODELS), QUESTIONS),
-    ids=lambda asked: f"{asked.model or asked.workload}-{''.join(asked.consistency_models)}",
+    ids=lambda requested: (
+        f"{requested.model or requested.workload}-{''.join(requested.consistency_models)}"
+    ),
 )
 def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path]) -> None:
-    judged = 0
+    result = 0
     for path in files:
         try:
             code = code_of(path, asked)
         except (BadInput, HistoryError):
             continue  # The check rejected the history as one of another workload.
-        judged += 1
+        result += 1
         assert code is not ExitCode.VALID, path.read_text()
-    assert judged, "some history must be one of such a test"
+    assert result, "some history must be one of such a test"
 
 
 ALONE: Final = {
@@ -165,8 +167,8 @@ Each entry maps a description to (options of the check, history).
 def test_an_answer_that_nothing_can_contradict_is_never_valid(
     answered: str, tmp_path: Path
 ) -> None:
-    asked, text = ALONE[answered]
+    requested, text = ALONE[answered]
     path = tmp_path / "history.txt"
     path.write_text(text)
-    code = code_of(path, asked)
+    code = code_of(path, requested)
     assert code is ExitCode.INCONCLUSIVE

@@ -127,10 +127,10 @@ def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pyteste
     # Only this test runs the plugin under xdist.
     done = suite.runpytest_subprocess("-n", "2")
     done.assert_outcomes(passed=1, failed=1)
-    said = done.stdout.str()
-    assert "Invalid: " in said
-    assert "terms never go back" in said
-    assert "repeat  hearsay simulate --seeds 1..1 --workload register" in said
+    message = done.stdout.str()
+    assert "Invalid: " in message
+    assert "terms never go back" in message
+    assert "repeat  hearsay simulate --seeds 1..1 --workload register" in message
     assert kept(suite) == ["register invalid"]
     (run,) = search_runs(suite.path / "runs")
     assert (suite.path / "runs" / run.name / "report.html").is_file()
@@ -220,7 +220,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
     done.stdout.fnmatch_lines(
         ["*NotValid: Invalid: * · not linearizable*", "*NotValid: Inconclusive: *"]
     )
-    said = done.stdout.str()
+    message = done.stdout.str()
     for problem in (
         "op 1: process 0: read register -> 2",
         "option 'colour' is not one of ",
@@ -229,7 +229,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         "--network: simulated runs do not have this option",
         "give options by name, not by position: ('partition',)",
     ):
-        assert problem in said
+        assert problem in message
 
 
 @pytest.mark.deep
@@ -277,9 +277,9 @@ def test_seeds_are_fresh_and_printed_unless_they_are_fixed(suite: pytest.Pyteste
     """)
 
     def seeds(*options: str) -> tuple[list[str], ...]:
-        said = suite.runpytest_subprocess(*options).stdout.str()
+        message = suite.runpytest_subprocess(*options).stdout.str()
         patterns = (r"^E .*made with (\d+)", r"with --hearsay-seed=(\d+)")
-        return tuple(sorted(re.findall(it, said, re.MULTILINE)) for it in patterns)
+        return tuple(sorted(re.findall(it, message, re.MULTILINE)) for it in patterns)
 
     used, printed = seeds("-n", "2")
     assert (used, len(set(used))) == (sorted([*printed, "5"]), 3)

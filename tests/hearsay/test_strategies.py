@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 import hearsay
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.schedule import Schedule, check_fits
+from hearsay.nemesis.schedule import Schedule, check_against_cluster
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.nemesis.target import Leader
 from hearsay.planning.system_file import load_system
@@ -62,7 +62,7 @@ def test_a_schedule_fits_its_system_and_ends_before_the_run(
 ) -> None:
     schedule = data.draw(schedules(system, faults="all", nodes=nodes, time="20s"))
     catalogue_of(load_system(system)).check(schedule)
-    check_fits(schedule, node_names(nodes))
+    check_against_cluster(schedule, node_names(nodes))
     assert schedule.steps[-1].at_ns < 20e9
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from tests.sampling import deep_after
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.deep
 def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
     found: set[str] = set()
     for seed in range(5):
-        plan = draw_plan(seed, {"workload": "append", "faults": (), "bug": bug, "rate_hz": 50.0})
+        plan = sample_plan(seed, {"workload": "append", "faults": (), "bug": bug, "rate_hz": 50.0})
         verdict = simulate(plan).verdicts(Budget())["transactions"]
         if isinstance(verdict, Invalid):
             found |= {anomaly.kind for anomaly in verdict.anomalies}
@@ -37,5 +37,5 @@ def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
 
 
 def test_the_correct_executor_is_strict_serializable() -> None:
-    plan = draw_plan(1, {"workload": "append", "faults": ("partition", "kill"), "rate_hz": 50.0})
+    plan = sample_plan(1, {"workload": "append", "faults": ("partition", "kill"), "rate_hz": 50.0})
     assert isinstance(simulate(plan).verdicts(Budget())["transactions"], Valid)

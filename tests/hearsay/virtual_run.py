@@ -14,9 +14,9 @@ from hearsay.driver.effects import (
     CloseClient,
     Dispatch,
     Effect,
+    ExpediteUndo,
     Finished,
     HealCluster,
-    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -122,7 +122,7 @@ class Run:
             match effect:
                 case WriteEvent() | Finished():  # The most frequent ones come first.
                     pass
-                case Hurry():
+                case ExpediteUndo():
                     pass
                 case WaitUntil(time=time):
                     self.wake_at = time
@@ -130,7 +130,7 @@ class Run:
                     assert process in self.open
                     for delay, outcome in self.client(process, call, self.now):
                         self.at(self.now + delay, self._completion(process, outcome))
-                case OpenClient(process=process, contact=contact):
+                case OpenClient(process=process, node_index=contact):
                     self.open[process] = contact
                     self.opened += 1
                 case CloseClient(process=process):
@@ -158,7 +158,7 @@ class Run:
                     )
                     return self.driver.record_injection(began)
                 case Undo(fault=fault):
-                    return self.driver.undone(fault, "restarted", self.now)
+                    return self.driver.record_undo(fault, "restarted", self.now)
                 case HealCluster():
                     return self.driver.record_healing("healed", self.now)
                 case ProbeConnectivity():

@@ -9,10 +9,10 @@ from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.beginning import first_seen, with_beginning
+from hearsay.histories.beginning import infer_initial_values, with_initial_state
 from hearsay.histories.call import Value
 from hearsay.histories.notation_parser import parse_history
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import run_checker
 
 BEGUN: dict[str, tuple[str, dict[str, Value]]] = {
     "register": ("0: read k -> 7 [0, 1]\n0: write k 1 [2, 3]", {"k": 7}),
@@ -41,44 +41,44 @@ def test_a_second_run_is_valid_once_its_beginning_is_known(model: str) -> None:
     vocabulary = CODECS[model].vocabulary
     functions = vocabulary.functions | vocabulary.steps
     assert isinstance(check(history, made, budget=Budget()), Invalid)
-    assert first_seen(history) == contents
-    assert isinstance(check(with_beginning(history, contents, functions), made), Valid)
+    assert infer_initial_values(history) == contents
+    assert isinstance(check(with_initial_state(history, contents, functions), made), Valid)
 
 
 def test_one_value_is_that_of_every_key() -> None:
     history = parse_history("0: read a -> 0 [0, 1]\n1: read b -> 0 [0, 1]")
-    begun = with_beginning(history, 0, {"read", "write"})
+    begun = with_initial_state(history, 0, {"read", "write"})
     assert isinstance(check(begun, MODELS["register"](None)), Valid)
     assert begun.ops == history.ops
     assert begun.initial.contents == {"a": 0, "b": 0}
 
 
 def test_a_value_that_somebody_wrote_by_then_is_no_beginning() -> None:
-    assert not first_seen(parse_history("0: write k 7 [0, 9]\n1: read k -> 7 [1, 2]"))
+    assert not infer_initial_values(parse_history("0: write k 7 [0, 9]\n1: read k -> 7 [1, 2]"))
     late = parse_history("0: write k 7 [0, 1]\n1: read k -> 8 [2, 3]")
-    assert first_seen(late) == {"k": 8}
-    assert not first_seen(late, untouched=True)
+    assert infer_initial_values(late) == {"k": 8}
+    assert not infer_initial_values(late, before_writes=True)
 
 
 def test_a_sum_tells_the_beginning_only_when_nothing_is_being_added() -> None:
     text = "0: increment k 1 [0, 9]\n1: read k -> 5 [1, 2]\n1: read k -> 6 [10, 11]"
-    assert first_seen(parse_history(text)) == {"k": 5}
+    assert infer_initial_values(parse_history(text)) == {"k": 5}
 
 
 def test_messages_that_nobody_sent_were_in_the_log_before() -> None:
     text = "0: txn { send x 3 } -> 2 [0, 1]\n1: txn { poll x } -> [0, 1, 1, 2, 2, 3] [2, 3]"
     history = parse_history(text + "\n2: txn { poll x } -> [0, 1, 1, 2] [2, 3]")
     assert isinstance(KafkaChecker().check(history, Budget()), Invalid)
-    assert first_seen(history) == {"x": (1, 2)}
-    begun = with_beginning(history, first_seen(history), {"txn", "send", "poll"})
-    assert isinstance(judge(KafkaChecker(), begun, Budget()), Valid)
+    assert infer_initial_values(history) == {"x": (1, 2)}
+    begun = with_initial_state(history, infer_initial_values(history), {"txn", "send", "poll"})
+    assert isinstance(run_checker(KafkaChecker(), begun, Budget()), Valid)
 
 
 def test_initial_value_that_an_object_cannot_hold_is_refused() -> None:
     history = parse_history("0: read k -> 7 [0, 1]")
     with pytest.raises(ValueError, match="k can hold only one value"):
-        with_beginning(history, (1, 2), {"read", "write"})
+        with_initial_state(history, (1, 2), {"read", "write"})
     with pytest.raises(ValueError, match="counter k"):
-        with_beginning(history, "x", {"read", "increment"})
+        with_initial_state(history, "x", {"read", "increment"})
     with pytest.raises(ValueError, match="a version from 1"):
-        with_beginning(history, ("a", 10**9), {"read", "put"})
+        with_initial_state(history, ("a", 10**9), {"read", "put"})

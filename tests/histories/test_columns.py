@@ -8,7 +8,7 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.histories.columns import NO_VALUE, in_order_of_first_use
+from hearsay.histories.columns import NO_VALUE, factorize
 from hearsay.histories.notation import describe_value
 from hearsay.histories.notation_parser import parse_history
 
@@ -22,13 +22,13 @@ def test_numbers_are_renumbered_as_they_come(rows: Sequence[tuple[int, int]]) ->
         [NO_VALUE if number == NO_VALUE else known.setdefault(number, len(known)) for number in row]
         for row in rows
     ]
-    renumbered, old = in_order_of_first_use(np.array(rows, dtype=np.int32).reshape(-1, 2))
+    renumbered, old = factorize(np.array(rows, dtype=np.int32).reshape(-1, 2))
     assert renumbered.tolist() == expected
     assert old == list(known)
 
 
 def test_a_large_number_takes_no_memory_for_the_smaller_ones() -> None:
-    renumbered, old = in_order_of_first_use(np.array([[2**50, 7]]))
+    renumbered, old = factorize(np.array([[2**50, 7]]))
     assert (renumbered.tolist(), old) == ([[0, 1]], [2**50, 7])
 
 

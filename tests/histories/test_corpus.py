@@ -87,9 +87,9 @@ def test_our_own_formats_tell_the_same_history(path: Path, tmp_path: Path) -> No
 
 
 def test_there_is_a_good_and_a_bad_history_for_every_model() -> None:
-    judged = {(path.parts[-3], path.parts[-2]) for path in FILES}
+    result = {(path.parts[-3], path.parts[-2]) for path in FILES}
     verdicts = ("linearizable", "nonlinearizable")
-    assert judged == {(verdict, model) for verdict in verdicts for model in MODELS}
+    assert result == {(verdict, model) for verdict in verdicts for model in MODELS}
 
 
 def events_of(history: History) -> list[Event]:

@@ -17,8 +17,8 @@ def word_for(folder: Path, calls: str, **options: Any) -> str:
     lines = []
     for call in calls.split("; "):
         ended = next(end for end in ("ok", "info", "fail") if f" {end} " in call)
-        asked, answer = call.split(f" {ended} ")
-        f, given = asked.split(" ", 1)
+        requested, answer = call.split(f" {ended} ")
+        f, given = requested.split(" ", 1)
         for kind, value in (("invoke", given), (ended, answer)):
             lines.append(f"{{:process 0 :type :{kind} :f :{f} :value {value}}}")
     (path := folder / "history.edn").write_text("\n".join(lines))

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats import source
-from hearsay.histories.formats.codecs.base import in_edn
+from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.record_file import Documents
-from hearsay.histories.formats.source import Place, TextFile
-from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
+from hearsay.histories.formats.record_file import RecordFile
+from hearsay.histories.formats.source import Location, TextFile
+from hearsay.histories.formats.syntax.edn import DEPTH_MAX, EdnSyntaxError, parse_values, scan_spans
 
 SCALARS = (
     st.none()
@@ -39,15 +39,15 @@ def same(left: Data, right: Data) -> bool:
 
 @given(st.lists(DATA))
 def test_value_written_as_edn_is_read_back(data: list[Data]) -> None:
-    text = " ".join(map(in_edn, data))
-    assert same(sorted_maps(values(text)), sorted_maps(data))
+    text = " ".join(map(to_edn, data))
+    assert same(sorted_maps(parse_values(text)), sorted_maps(data))
 
 
 @given(st.lists(DATA))
 def test_value_written_as_json_is_read_back(data: list[Data]) -> None:
     for indent in (None, 2):
         text = "\n".join(json.dumps(item, indent=indent) for item in data)
-        assert same(values(text), data)
+        assert same(parse_values(text), data)
 
 
 @given(st.lists(DATA), st.randoms(use_true_random=False))
@@ -55,9 +55,9 @@ def test_the_exact_reader_finds_each_value_where_the_fast_one_does(
     data: list[Data], chance: random.Random
 ) -> None:
     blanks = (" ", ", ", "\n", "  ")
-    text = "".join(in_edn(item) + chance.choice(blanks) for item in data)
-    found = [values(text[span.begin : span.end]) for span in spans(text)]
-    assert same([item for (item,) in found], values(text))
+    text = "".join(to_edn(item) + chance.choice(blanks) for item in data)
+    found = [parse_values(text[span.begin : span.end]) for span in scan_spans(text)]
+    assert same([item for (item,) in found], parse_values(text))
 
 
 def sorted_maps(value: Data) -> Data:
@@ -93,7 +93,7 @@ def sorted_maps(value: Data) -> Data:
     ],
 )
 def test_values(text: str, expected: list[Data]) -> None:
-    assert same(values(text), expected)
+    assert same(parse_values(text), expected)
 
 
 @pytest.mark.parametrize(
@@ -112,10 +112,10 @@ def test_values(text: str, expected: list[Data]) -> None:
 )
 def test_the_first_character_that_is_wrong_is_found(text: str, at: int, problem: str) -> None:
     with pytest.raises((ValueError, RecursionError)):
-        values(text)
-    with pytest.raises(Fault) as caught:
-        list(spans(text))
-    assert caught.value.at == at
+        parse_values(text)
+    with pytest.raises(EdnSyntaxError) as caught:
+        list(scan_spans(text))
+    assert caught.value.offset == at
     assert problem in caught.value.problem
 
 
@@ -135,26 +135,26 @@ ENTRIES = """\
 def test_a_file_is_read_piece_by_piece_with_the_same_places(
     piece: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(source, "PIECE", piece)
+    monkeypatch.setattr(source, "BLOCK_BYTES", piece)
     path = tmp_path / "history.edn"
     path.write_text(ENTRIES, encoding="utf-8-sig")
-    documents = Documents(TextFile(path))
-    assert [value for _, value in documents.maps()] == [
+    documents = RecordFile(TextFile(path))
+    assert [value for _, value in documents.records()] == [
         {"f": "read", "value": {"a": 1}},
         {"f": "}\n {", "value": [{"b": 2}, {"c": 3}]},
         {"f": "write", "value": 5},
     ]
-    places = [documents.place_of(number, "value") for number in range(3)]
-    assert places == [Place(2, 20), Place(5, 3), Place(7, 21)]
-    assert documents.place_of(2, "missing") == Place(7, 2)
+    places = [documents.locate(number, "value") for number in range(3)]
+    assert places == [Location(2, 20), Location(5, 3), Location(7, 21)]
+    assert documents.locate(2, "missing") == Location(7, 2)
 
 
 def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.histories.formats.source.VALUE_MAX", 1000)
-    monkeypatch.setattr(source, "PIECE", 100)
+    monkeypatch.setattr("hearsay.histories.formats.source.VALUE_CHARS_MAX", 1000)
+    monkeypatch.setattr(source, "BLOCK_BYTES", 100)
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)
     with pytest.raises(MalformedHistory, match=r"line 2, column 1: a value is longer than 1,000"):
-        list(Documents(TextFile(path)).maps())
+        list(RecordFile(TextFile(path)).records())

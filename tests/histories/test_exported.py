@@ -16,11 +16,11 @@ from hearsay.cli.inspecting.export import export_target
 from hearsay.histories.call import Ok, observes
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.read import Reading, opening_of, read_history
+from hearsay.histories.formats.read import ParsedHistory, read_header, read_history
 from hearsay.histories.journal import encode_event
-from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
-from hearsay.judging.judge import judge
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.judging.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
+from hearsay.judging.judge import run_checker
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.sampling import deep_after
@@ -28,7 +28,7 @@ from tests.sampling import deep_after
 
 def run_of(name: str) -> list[Event]:
     given = {"workload": name, "faults": ("partition", "kill"), "nodes": 3, "time_s": 4.0}
-    return list(simulate(draw_plan(7, given)).events)
+    return list(simulate(sample_plan(7, given)).events)
 
 
 def exported(events: list[Event], folder: Path) -> tuple[Path, Path]:
@@ -39,17 +39,17 @@ def exported(events: list[Event], folder: Path) -> tuple[Path, Path]:
     return journal, edn
 
 
-def judged(path: Path) -> tuple[Reading, Verdict]:
-    spec = check_spec_of(NOTHING_ASKED, opening_of(path))
+def judged(path: Path) -> tuple[ParsedHistory, Verdict]:
+    spec = check_spec_of(DEFAULT_CHECK_OPTIONS, read_header(path))
     reading = read_history(path, spec.codec)
-    return reading, combine(judge(each, reading.history, Budget()) for each in spec.checkers)
+    return reading, combine(run_checker(each, reading.history, Budget()) for each in spec.checkers)
 
 
 @pytest.mark.parametrize("name", deep_after(8, sorted(WORKLOADS)))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
     (again, verdict), run = judged(edn), read_history(journal, WORKLOADS[name].codec).history
-    assert opening_of(edn) == opening_of(journal)
+    assert read_header(edn) == read_header(journal)
     assert isinstance(verdict, Valid)
     assert not again.left_out
     assert replace(again.history, ops=()) == replace(run, ops=())

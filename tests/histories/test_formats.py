@@ -23,9 +23,9 @@ from hearsay.histories.cluster.event import Invoked
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 from hearsay.histories.formats import read, source
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.registers import Registers, Texts
-from hearsay.histories.formats.codecs.transactions import ANY_STORE, LISTS, REGISTERS
-from hearsay.histories.formats.read import Reading, read_history
+from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS, MIXED_TXNS, REGISTER_TXNS
+from hearsay.histories.formats.read import ParsedHistory, read_history
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import FOREVER, ProcessId
 
@@ -54,12 +54,12 @@ WROTE = (
 )
 
 
-def read_text(path: Path, text: str, codec: Codec | None = None, **renamed: str) -> Reading:
+def read_text(path: Path, text: str, codec: Codec | None = None, **renamed: str) -> ParsedHistory:
     path.write_text(text, encoding="utf-8")
-    return read_history(path, codec or Registers(), rename=renamed)
+    return read_history(path, codec or RegisterCodec(), rename=renamed)
 
 
-def calls(reading: Reading) -> list[tuple[int, object, object]]:
+def calls(reading: ParsedHistory) -> list[tuple[int, object, object]]:
     return [(op.process, op.call, op.outcome) for op in reading.history.ops]
 
 
@@ -87,7 +87,7 @@ def test_json_tells_the_same_as_edn(tmp_path: Path) -> None:
         "{:process 0, :type :invoke, :f :txn, :value [[:append 1 2] [:r 1 nil]], :time 5}\n"
         '{:process 0, :type :ok, :f :txn, :value [[:append 1 2] [:r 1 [2 "é"]]], :time 9}\n'
         "{:process :nemesis, :type :info, :f :start, :time 11}\n",
-        LISTS,
+        LIST_TXNS,
     )
     entries: list[dict[str, object]] = [
         {"process": 0, "type": "invoke", "f": "txn", "value": [["append", 1, 2], ["r", 1, None]]},
@@ -101,7 +101,7 @@ def test_json_tells_the_same_as_edn(tmp_path: Path) -> None:
         json.dumps(entries, indent=2),
         "\n".join(map(json.dumps, entries)),
     ):
-        reading = read_text(tmp_path / "history.json", text, LISTS)
+        reading = read_text(tmp_path / "history.json", text, LIST_TXNS)
         assert reading.format == "jepsen-json"
         assert reading.history == edn.history
         assert reading.timed
@@ -117,35 +117,35 @@ def test_every_file_may_be_compressed(name: str, tmp_path: Path) -> None:
             writer.write(Invoked(time=Nanos(1), op=0, process=ProcessId(0), call=Read("x")))
     packed = tmp_path / f"{name}.gz"
     packed.write_bytes(gzip.compress(path.read_bytes()))
-    assert read_history(packed, Registers()) == read_history(path, Registers())
+    assert read_history(packed, RegisterCodec()) == read_history(path, RegisterCodec())
     packed.write_bytes(packed.read_bytes()[:-20])
     with pytest.raises(MalformedHistory, match="gzip file is damaged"):
-        read_history(packed, Registers())
+        read_history(packed, RegisterCodec())
 
 
 def test_archive_that_unpacks_to_a_huge_file_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(source, "_UNPACKED_FREE", 2**22)
+    monkeypatch.setattr(source, "_RATIO_EXEMPT_BYTES", 2**22)
     bomb = tmp_path / "history.edn.gz"
     bomb.write_bytes(gzip.compress(b" " * 2**24))
     with pytest.raises(MalformedHistory, match="unpacks to over 200 times its size"):
-        read_history(bomb, Registers())
+        read_history(bomb, RegisterCodec())
 
 
 def test_a_directory_of_jepsens_store_is_its_history(tmp_path: Path) -> None:
     run = tmp_path / "etcd" / "20260302T101112"
     run.mkdir(parents=True)
     with pytest.raises(UnreadableHistory, match=r"no journal\.jsonl and no Jepsen history"):
-        read_history(run, Registers())
+        read_history(run, RegisterCodec())
     (run / "jepsen.log").write_text("INFO [2026-03-02 10:11:12,345] main - jepsen.core Relax!\n")
-    assert read_history(run, Registers()).format == "jepsen-log"
+    assert read_history(run, RegisterCodec()).format == "jepsen-log"
     (run / "history.txt").write_text("0\t:invoke\t:read\tnil\n")
-    assert read_history(run, Registers()).format == "jepsen-text"
+    assert read_history(run, RegisterCodec()).format == "jepsen-text"
     (run / "history.edn").write_text(JEPSEN)
     (run.parent / "latest").symlink_to(run)
     for directory in (run, run.parent, run.parent / "latest"):
-        assert read_history(directory, Registers()).format == "jepsen-edn"
+        assert read_history(directory, RegisterCodec()).format == "jepsen-edn"
 
 
 def test_history_txt_is_read(tmp_path: Path) -> None:
@@ -229,7 +229,7 @@ OPERATIONS = [
 
 
 def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
-    reading = read_text(tmp_path / "operations.json", json.dumps(OPERATIONS), Texts())
+    reading = read_text(tmp_path / "operations.json", json.dumps(OPERATIONS), StringCodec())
     assert reading.format == "porcupine-json"
     expected: list[tuple[object, ...]] = [
         (4, Read("x"), Ok("a"), 5, 15),
@@ -241,7 +241,7 @@ def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
     ] == expected
     # Porcupine tests that do not number their clients give every client the ID 0.
     nobody = [{**operation, "ClientId": 0} for operation in OPERATIONS]
-    reading = read_text(tmp_path / "operations.json", json.dumps(nobody), Texts())
+    reading = read_text(tmp_path / "operations.json", json.dumps(nobody), StringCodec())
     assert len({op.process for op in reading.history.ops}) == len(OPERATIONS)
 
 
@@ -266,7 +266,7 @@ def test_porcupines_page_is_read(is_new: bool, tmp_path: Path) -> None:
         f"      function render(data) {{}}\n\n      const data = {json.dumps(data)}\n\n"
         "      render(data)\n</script></html>\n"
     )
-    reading = read_text(tmp_path / "page.html", page, Texts())
+    reading = read_text(tmp_path / "page.html", page, StringCodec())
     assert reading.format == "porcupine-page"
     assert calls(reading) == [
         (0, Write("x", "a, (b"), Ok()),
@@ -284,7 +284,7 @@ def test_steps_of_isolation_checkers_are_transactions(tmp_path: Path) -> None:
     reading = read_text(
         tmp_path / "history.txt",
         "r(7,0,0,1)\nw(7,5,0,1)\nr(7,5,1,2)\nw(8,6,1,-1)\nw(8,7,0,3)\n",
-        REGISTERS,
+        REGISTER_TXNS,
     )
     assert reading.format == "isolation-text"
     assert calls(reading) == [
@@ -323,10 +323,10 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     with JournalWriter(path) as writer:
         writer.write(Invoked(time=Nanos(1), op=0, process=ProcessId(0), call=Read("x")))
-    reading = read_history(path, Registers())
+    reading = read_history(path, RegisterCodec())
     assert (reading.format, len(reading.events)) == ("journal", 2)
     path.write_bytes(path.read_bytes() + b'{"event":')
-    assert (read_history(path, Registers()).torn or "").startswith("line 3 is incomplete")
+    assert (read_history(path, RegisterCodec()).torn or "").startswith("line 3 is incomplete")
     assert read_text(path, "").history.ops == ()
     reading = read_text(path, "# by hand\n0: write x 1 [1, 2]\n")
     assert (reading.format, len(reading.history.ops)) == ("notation", 1)
@@ -421,9 +421,9 @@ def test_file_that_is_no_text_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_bytes("; ä\n[é".encode() + b"\xff\xfe]")
     with pytest.raises(MalformedHistory, match=r"line 2, column 3: not UTF-8: .* byte 0xff"):
-        read_history(path, Registers())
+        read_history(path, RegisterCodec())
     with pytest.raises(UnreadableHistory, match="No such file"):
-        read_history(tmp_path / "missing", Registers())
+        read_history(tmp_path / "missing", RegisterCodec())
 
 
 def test_in_a_line_that_is_too_long_nobody_looks_for_a_column(
@@ -433,15 +433,15 @@ def test_in_a_line_that_is_too_long_nobody_looks_for_a_column(
     line = '{"event":"invoked","time":"'
     path.write_text(f'{{"event":"opened"}}\n{line}"}}\n')
     with pytest.raises(MalformedHistory, match="line 2, column 27: field 'time'"):
-        read_history(path, Registers())
+        read_history(path, RegisterCodec())
 
     def look(*_: object) -> None:
         pytest.fail("somebody looks")
 
-    monkeypatch.setattr(read, "spans", look)
+    monkeypatch.setattr(read, "scan_spans", look)
     path.write_text(f'{{"event":"opened"}}\n{line}{"x" * 2**20}"}}\n')
     with pytest.raises(MalformedHistory, match="line 2: field 'time'"):
-        read_history(path, Registers())
+        read_history(path, RegisterCodec())
 
 
 def test_transactions_on_lists_are_read_alike_by_both_codecs(tmp_path: Path) -> None:
@@ -459,7 +459,7 @@ def test_transactions_on_lists_are_read_alike_by_both_codecs(tmp_path: Path) -> 
         '{:process 0, :type :invoke, :f :txn, :value [[:r 3 nil] [:r "3" nil]]}\n'
         '{:process 0, :type :ok, :f :txn, :value [[:r 3 ["a" 2]] [:r "3" nil]]}\n'
     )
-    lists, general = (read_history(path, codec).history for codec in (LISTS, ANY_STORE))
+    lists, general = (read_history(path, codec).history for codec in (LIST_TXNS, MIXED_TXNS))
     assert [op.call for op in lists.ops] == [op.call for op in general.ops]
     assert lists.faults == general.faults
     assert len(lists.faults) == 1
@@ -479,5 +479,5 @@ def test_an_error_in_a_transaction_has_its_position(tmp_path: Path) -> None:
         "{:index 8, :process 0, :type :ok, :f :txn, :value [[:append 3 2]]}\n"
     )
     with pytest.raises(MalformedHistory, match="have different steps") as caught:
-        read_history(path, LISTS)
+        read_history(path, LIST_TXNS)
     assert (caught.value.line, caught.value.column, caught.value.field) == (2, 51, "value")

@@ -9,18 +9,18 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.counters import Locks
-from hearsay.histories.formats.codecs.registers import Registers
+from hearsay.histories.formats.codecs.counters import LockCodec
+from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
-from hearsay.histories.formats.read import Reading, read_history
+from hearsay.histories.formats.read import ParsedHistory, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import run_checker
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.ops import op_of
 
 
-def read_back(history: History, file: Path, codec: Codec) -> Reading:
+def read_back(history: History, file: Path, codec: Codec) -> ParsedHistory:
     file.write_text("".join(f"{line}\n" for line in jepsen_edn(history)), encoding="utf-8")
     return read_history(file, codec, format="jepsen-edn")
 
@@ -59,21 +59,21 @@ def test_lines_are_those_of_jepsens_store() -> None:
 
 def test_faults_survive(tmp_path: Path) -> None:
     history = history_of(Ok(), Ok(1), Ok(7), Indeterminate("time-out"))
-    again = read_back(history, tmp_path / "history.edn", Registers()).history
+    again = read_back(history, tmp_path / "history.edn", RegisterCodec()).history
     assert again.faults == history.faults
 
 
 def test_a_violation_survives(tmp_path: Path) -> None:
     history = history_of(Ok(), Ok(3), Ok(1), Indeterminate("time-out"))
     (checker,) = (c for c in all_checkers(workload("register")) if c.name == "linearizable")
-    assert isinstance(judge(checker, history, Budget()), Invalid)
-    again = read_back(history, tmp_path / "history.edn", Registers()).history
-    assert isinstance(judge(checker, again, Budget()), Invalid)
+    assert isinstance(run_checker(checker, history, Budget()), Invalid)
+    again = read_back(history, tmp_path / "history.edn", RegisterCodec()).history
+    assert isinstance(run_checker(checker, again, Budget()), Invalid)
 
 
 def test_fencing_tokens_survive(tmp_path: Path) -> None:
     history = parse_history("0: acquire x 0 -> 7 [0, 1]\n0: release x 0: ok [2, 3]")
-    again = read_back(history, tmp_path / "history.edn", Locks()).history
+    again = read_back(history, tmp_path / "history.edn", LockCodec()).history
     assert [(op.call, op.outcome) for op in again.ops] == [
         (op.call, op.outcome) for op in history.ops
     ]

@@ -20,8 +20,8 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     Note,
-    Opened,
 )
 from hearsay.histories.cluster.trace import Applied, Voted
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
@@ -56,7 +56,7 @@ def a_journal(folder: Path) -> Path:
 
 def test_written_journal_is_read_back(tmp_path: Path) -> None:
     journal = read_journal(a_journal(tmp_path))
-    assert journal.events == (Opened(), *EVENTS)
+    assert journal.events == (JournalHeader(), *EVENTS)
     assert journal.torn is None
     call = history_of(journal).ops[0].call
     assert isinstance(call, Write)
@@ -74,7 +74,7 @@ def test_every_line_is_in_the_file_when_write_returns(tmp_path: Path) -> None:
 def test_a_journal_cut_anywhere_loses_only_its_last_line(tmp_path: Path) -> None:
     path = a_journal(tmp_path)
     whole = path.read_bytes()
-    everything = (Opened(), *EVENTS)
+    everything = (JournalHeader(), *EVENTS)
     for length in range(len(whole) + 1):
         path.write_bytes(whole[:length])
         journal = read_journal(path)
@@ -95,8 +95,8 @@ def test_a_late_line_is_read_as_carefully_as_an_early_one(tmp_path: Path) -> Non
         return read_journal(path)
 
     odd = read(b'{"event":"note","time":1,"text":"so","mood":2}')
-    assert (len(odd.events), odd.unused) == (6_002, ("mood",))
-    for wrong in (encode_event(Opened()), b"", plain[:50] * 2):
+    assert (len(odd.events), odd.unknown_fields) == (6_002, ("mood",))
+    for wrong in (encode_event(JournalHeader()), b"", plain[:50] * 2):
         with pytest.raises(MalformedHistory) as refused:
             read(wrong)
         assert refused.value.line == 3_002
@@ -208,7 +208,7 @@ def test_a_full_disk_is_reported_and_leaves_a_readable_journal(
         writer.write(EVENTS[1])
     writer.close()
     journal = read_journal(path)
-    assert journal.events == (Opened(), EVENTS[0])
+    assert journal.events == (JournalHeader(), EVENTS[0])
     assert journal.torn is not None
 
 
@@ -290,6 +290,6 @@ def test_reads_of_a_read_only_value_survive(tmp_path: Path) -> None:
 
 def test_a_line_of_endless_brackets_is_told_and_not_followed(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
-    path.write_bytes(encode_event(Opened()) + b'\n{"event":' + b"[" * 100_000 + b"\n")
+    path.write_bytes(encode_event(JournalHeader()) + b'\n{"event":' + b"[" * 100_000 + b"\n")
     with pytest.raises(MalformedHistory, match="line 2: not JSON"):
         read_journal(path)

@@ -20,7 +20,9 @@ def record(path: Path, count: int, body: bytes = b"{}") -> None:
     with MessageWriter(path, bytes_max=1000) as writer:
         for at in range(count):
             source = "c12" if at % 4 == 0 else "cache"
-            writer.write(departed=at, arrived=None, source=source, target="n0", kind="t", body=body)
+            writer.write(
+                sent_ns=at, arrived_ns=None, source=source, target="n0", kind="t", body=body
+            )
 
 
 def test_full_record_still_counts_every_message(tmp_path: Path) -> None:

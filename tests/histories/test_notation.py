@@ -7,12 +7,12 @@ import pytest
 from hearsay.histories.call import CompareAndSet, Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.notation import (
-    clock_for,
     describe_call,
     describe_op,
     describe_outcome,
     describe_value,
     event_number,
+    time_formatter_for,
 )
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
@@ -137,7 +137,7 @@ def test_times_that_no_system_could_reach_only_count_events(
     index: int, invoked: int, completed: int, *, is_counted: bool
 ) -> None:
     op = parse_history(f"0: write k 1 [{invoked}, {completed}]").ops[0]
-    assert (clock_for([replace_fields(op, index=index)]) is event_number) == is_counted
+    assert (time_formatter_for([replace_fields(op, index=index)]) is event_number) == is_counted
 
 
 def test_the_node_that_answered_is_read_back() -> None:

@@ -13,53 +13,62 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import combine
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.banks import Banks
-from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.codecs.containers import Lists, Queues, Sets
-from hearsay.histories.formats.codecs.counters import Counters, Identifiers, Locks
-from hearsay.histories.formats.codecs.echoes import Echoes
-from hearsay.histories.formats.codecs.logs import OffsetLogs
-from hearsay.histories.formats.codecs.orders import Presence, Subkeys
-from hearsay.histories.formats.codecs.registers import Registers, Texts
-from hearsay.histories.formats.codecs.transactions import LISTS, REGISTERS
-from hearsay.histories.formats.codecs.versions import Versions
+from hearsay.histories.formats.codecs.banks import BankCodec
+from hearsay.histories.formats.codecs.base import to_edn
+from hearsay.histories.formats.codecs.containers import ListCodec, QueueCodec, SetCodec
+from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
+from hearsay.histories.formats.codecs.echoes import EchoCodec
+from hearsay.histories.formats.codecs.logs import KafkaCodec
+from hearsay.histories.formats.codecs.orders import PresenceCodec, SubkeyCodec
+from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
+from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
 from hearsay.histories.formats.read import read_history
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.judge import judge
-from hearsay.runs.verdict_file import word
+from hearsay.judging.judge import run_checker
+from hearsay.runs.verdict_file import verdict_name
 
 Call = tuple[str, Any, Any]
 """A function, the value of its invocation, and that of its completion."""
 
 TRANSFER = {"from": 0, "to": 1, "amount": 2}
 JEPSENS: list[tuple[Codec, list[Call]]] = [
-    (Registers(), [("write", 1, 1), ("cas", [1, 2], [1, 2]), ("read", None, 2)]),
-    (Registers(), [("swap", 1, 2), ("delete", None, None), ("read", None, None)]),
-    (Registers(), [("write", ["k", 1], ["k", 1]), ("read", ["k", None], ["k", 1])]),
-    (Texts(), [("append", "a", "a"), ("get", None, "a")]),
-    (Sets(), [("add", 1, 1), ("remove", 1, 1), ("contains", 1, False), ("read", None, [1])]),
-    (Lists(), [("append", 1, 1), ("read", None, [1])]),
-    (Queues(), [("enqueue", 1, 1), ("dequeue", None, 1), ("drain", None, [2])]),
-    (Counters(), [("add", 2, 2), ("inc", None, 3), ("read", None, 3), ("read", None, {"x": 1})]),
-    (Locks(), [("acquire", None, {"fence": 3}), ("release", None, None)]),
-    (Identifiers(), [("generate", None, 1)]),
-    (Banks(), [("transfer", TRANSFER, TRANSFER), ("read", None, {"0": 1, "1": 2})]),
-    (Echoes(), [("echo", "a", {"echo": "a", "type": "echo_ok"})]),
-    (Presence(), [("write", 1, 1), ("read", None, [1])]),
-    (Subkeys(), [("write", 1, 1), ("read", 1, [1, ["1_0"]])]),
-    (Versions(), [("put", {"value": "a", "version": 0}, None), ("get", None, ["a", 1])]),
-    (LISTS, [("txn", [["append", 1, 2], ["r", 1, None]], [["append", 1, 2], ["r", 1, [2]]])]),
-    (REGISTERS, [("txn", [0, [["w", 1, 2]]], [0, [["w", 1, 2]]])]),
-    (OffsetLogs(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
-    (OffsetLogs(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
+    (RegisterCodec(), [("write", 1, 1), ("cas", [1, 2], [1, 2]), ("read", None, 2)]),
+    (RegisterCodec(), [("swap", 1, 2), ("delete", None, None), ("read", None, None)]),
+    (RegisterCodec(), [("write", ["k", 1], ["k", 1]), ("read", ["k", None], ["k", 1])]),
+    (StringCodec(), [("append", "a", "a"), ("get", None, "a")]),
+    (SetCodec(), [("add", 1, 1), ("remove", 1, 1), ("contains", 1, False), ("read", None, [1])]),
+    (ListCodec(), [("append", 1, 1), ("read", None, [1])]),
+    (QueueCodec(), [("enqueue", 1, 1), ("dequeue", None, 1), ("drain", None, [2])]),
+    (
+        CounterCodec(),
+        [("add", 2, 2), ("inc", None, 3), ("read", None, 3), ("read", None, {"x": 1})],
+    ),
+    (LockCodec(), [("acquire", None, {"fence": 3}), ("release", None, None)]),
+    (UniqueIdCodec(), [("generate", None, 1)]),
+    (BankCodec(), [("transfer", TRANSFER, TRANSFER), ("read", None, {"0": 1, "1": 2})]),
+    (EchoCodec(), [("echo", "a", {"echo": "a", "type": "echo_ok"})]),
+    (PresenceCodec(), [("write", 1, 1), ("read", None, [1])]),
+    (SubkeyCodec(), [("write", 1, 1), ("read", 1, [1, ["1_0"]])]),
+    (
+        VersionedRegisterCodec(),
+        [("put", {"value": "a", "version": 0}, None), ("get", None, ["a", 1])],
+    ),
+    (LIST_TXNS, [("txn", [["append", 1, 2], ["r", 1, None]], [["append", 1, 2], ["r", 1, [2]]])]),
+    (REGISTER_TXNS, [("txn", [0, [["w", 1, 2]]], [0, [["w", 1, 2]]])]),
+    (KafkaCodec(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
+    (KafkaCodec(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
 ]
 PORCUPINES: list[tuple[Codec, list[Call]]] = [
-    (Registers(), [("put", {"Value": 1}, {}), ("get", {}, {"Value": 1, "Found": True})]),
-    (Registers(), [("cas", {"Old": 1, "New": 2}, {"Ok": True}), ("delete", {}, {})]),
-    (Texts(), [("append", {"Value": "a"}, {"Value": ""}), ("get", {"Value": ""}, {"Value": "a"})]),
-    (Sets(), [("add", {"Value": 1}, {}), ("remove", {"Value": 1}, {"Found": True})]),
-    (Queues(), [("enqueue", {"Value": 1}, {}), ("dequeue", {}, {"Value": 1, "Ok": True})]),
-    (Versions(), [("put", {"Value": "a", "Version": 0}, {"Err": "OK"})]),
+    (RegisterCodec(), [("put", {"Value": 1}, {}), ("get", {}, {"Value": 1, "Found": True})]),
+    (RegisterCodec(), [("cas", {"Old": 1, "New": 2}, {"Ok": True}), ("delete", {}, {})]),
+    (
+        StringCodec(),
+        [("append", {"Value": "a"}, {"Value": ""}), ("get", {"Value": ""}, {"Value": "a"})],
+    ),
+    (SetCodec(), [("add", {"Value": 1}, {}), ("remove", {"Value": 1}, {"Found": True})]),
+    (QueueCodec(), [("enqueue", {"Value": 1}, {}), ("dequeue", {}, {"Value": 1, "Ok": True})]),
+    (VersionedRegisterCodec(), [("put", {"Value": "a", "Version": 0}, {"Err": "OK"})]),
 ]
 
 
@@ -93,13 +102,13 @@ def surprises(value: Any) -> Iterator[Any]:
 
 def in_columns(record: dict[str, Any]) -> str:
     """Write a line of Jepsen's logs; a further field becomes a further value."""
-    values = (in_edn(record[name]) for name in ("value", "surprise") if name in record)
+    values = (to_edn(record[name]) for name in ("value", "surprise") if name in record)
     return f"0\t:{record['type']}\t:{record['f']}\t{' '.join(values)}"
 
 
 WRITERS: dict[str, Callable[[Any], str]] = {
     "history.json": json.dumps,
-    "history.edn": lambda record: in_edn(record).replace('"process"', ":process"),
+    "history.edn": lambda record: to_edn(record).replace('"process"', ":process"),
     "history.txt": in_columns,
     "jepsen.log": lambda it: f"INFO [2026-03-02 10:11:12,355] jepsen.print: {in_columns(it)}",
     "porcupine.log": lambda it: f"INFO  jepsen.util - {in_columns(it)}",
@@ -147,9 +156,9 @@ def test_no_surprise_goes_unnoticed(
 @pytest.mark.parametrize("name", ["history.txt", "jepsen.log", "porcupine.log"])
 def test_a_line_of_an_unknown_type_is_noticed(name: str, tmp_path: Path) -> None:
     records = jepsens([("write", 1, 1)])
-    usual = understood(tmp_path / name, Registers(), records)
+    usual = understood(tmp_path / name, RegisterCodec(), records)
     records.append({**records[-1], "type": "surprise"})
-    assert understood(tmp_path / name, Registers(), records) != usual
+    assert understood(tmp_path / name, RegisterCodec(), records) != usual
 
 
 def journal(call: dict[str, Any], *values: Any) -> list[dict[str, Any]]:
@@ -169,8 +178,8 @@ def page(*texts: str) -> list[dict[str, Any]]:
     return [{"Partitions": [{"History": history}]}]
 
 
-def etcd(asked: dict[str, Any], output: dict[str, Any]) -> dict[str, Any]:
-    return {"ClientId": 0, "Input": asked, "Call": 1, "Output": output, "Return": 2}
+def etcd(requested: dict[str, Any], output: dict[str, Any]) -> dict[str, Any]:
+    return {"ClientId": 0, "Input": requested, "Call": 1, "Output": output, "Return": 2}
 
 
 READ = {"f": "read", "key": "x"}
@@ -191,13 +200,13 @@ DBCOP = [
 @pytest.mark.parametrize(
     ("name", "codec", "records"),
     [
-        ("history.json", Registers(), journal(READ, 1)),
-        ("history.json", Registers(), journal({"f": "write", "key": "x", "value": 1})),
-        ("history.json", LISTS, journal({"f": "txn", "key": "", "micro": [READ]}, [1])),
-        ("history.json", REGISTERS, ETCD),
-        ("history.json", REGISTERS, [{"data": [DBCOP]}]),
-        ("isolation.txt", REGISTERS, [["w", 1, 2, 0, 0], ["r", 1, 2, 1, 1]]),
-        ("page.html", Registers(), page("put('x', 'a')", "get('x') -> 'a'")),
+        ("history.json", RegisterCodec(), journal(READ, 1)),
+        ("history.json", RegisterCodec(), journal({"f": "write", "key": "x", "value": 1})),
+        ("history.json", LIST_TXNS, journal({"f": "txn", "key": "", "micro": [READ]}, [1])),
+        ("history.json", REGISTER_TXNS, ETCD),
+        ("history.json", REGISTER_TXNS, [{"data": [DBCOP]}]),
+        ("isolation.txt", REGISTER_TXNS, [["w", 1, 2, 0, 0], ["r", 1, 2, 1, 1]]),
+        ("page.html", RegisterCodec(), page("put('x', 'a')", "get('x') -> 'a'")),
     ],
 )  # fmt: skip
 def test_no_surprise_anywhere_in_a_record_goes_unnoticed(
@@ -222,12 +231,12 @@ def steps_like(step: list[Any]) -> Iterator[list[Any]]:
 @pytest.mark.parametrize(
     ("codec", "text"),
     [
-        (Registers(), "get('x'$) -> 'a'$"),
-        (Registers(), "put('x', 'a'$) -> $OK"),
-        (Registers(), "cas('x', 'a', 'b'$) -> $true"),
-        (Versions(), "get('x'$) -> ('a', '1', 'OK'$)"),
-        (Versions(), "put('x', 'a', '0'$) -> ($'OK')"),
-        (Queues(), "dequeue() -> $'a'"),
+        (RegisterCodec(), "get('x'$) -> 'a'$"),
+        (RegisterCodec(), "put('x', 'a'$) -> $OK"),
+        (RegisterCodec(), "cas('x', 'a', 'b'$) -> $true"),
+        (VersionedRegisterCodec(), "get('x'$) -> ('a', '1', 'OK'$)"),
+        (VersionedRegisterCodec(), "put('x', 'a', '0'$) -> ($'OK')"),
+        (QueueCodec(), "dequeue() -> $'a'"),
     ],
 )
 def test_no_surprise_in_a_description_goes_unnoticed(
@@ -243,9 +252,9 @@ def test_no_surprise_in_a_description_goes_unnoticed(
         assert understood(path, codec, page(changed)) != usual, changed
 
 
-def verdict_of(path: Path, asked: str, **rename: str) -> str:
+def verdict_of(path: Path, requested: str, **rename: str) -> str:
     """Judge a file by "MODEL", or by "--workload NAME [INITIAL [OPTION]]"."""
-    name, *rest = asked.split()
+    name, *rest = requested.split()
     options = CheckOptions(model=name)
     if name == "--workload":
         initial = rest[1] if rest[1:] else None
@@ -257,7 +266,7 @@ def verdict_of(path: Path, asked: str, **rename: str) -> str:
         history = spec.add_initial_state(read_history(path, spec.codec, rename=rename).history)
     except MalformedHistory:
         return "refused"
-    return word(combine(judge(each, history, Budget()) for each in spec.checkers))
+    return verdict_name(combine(run_checker(each, history, Budget()) for each in spec.checkers))
 
 
 OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
@@ -347,8 +356,8 @@ def test_a_value_decides(asked: str, calls: str, valid: str, invalid: str, tmp_p
 def in_jepsens_words(calls: str) -> str:
     lines = []
     for call in calls.split("; "):
-        asked, _, output = call.removesuffix(" ?").partition(" -> ")
-        f, given = asked.split(" ", 1)
+        requested, _, output = call.removesuffix(" ?").partition(" -> ")
+        f, given = requested.split(" ", 1)
         for kind, value in (("invoke", given), ("ok", output) if output else ("info", given)):
             lines.append(f"{{:process 0, :type :{kind}, :f :{f}, :value {value}}}")
     return "\n".join(lines)

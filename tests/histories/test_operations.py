@@ -9,12 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Append, Dequeue, Enqueue, Read, Txn, Write
-from hearsay.histories.formats.codec import Unreadable
-from hearsay.histories.formats.codecs.containers import Queues
-from hearsay.histories.formats.codecs.registers import Registers
-from hearsay.histories.formats.codecs.transactions import LISTS
+from hearsay.histories.formats.codec import CodecError
+from hearsay.histories.formats.codecs.containers import QueueCodec
+from hearsay.histories.formats.codecs.registers import RegisterCodec
+from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.operations import NO_CALL, NO_ORDER, assemble
+from hearsay.histories.formats.operations import NO_ORDER_NOTE, ORPHAN_COMPLETIONS, assemble
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
@@ -38,7 +38,7 @@ def test_a_process_that_goes_on_after_an_unknown_outcome_leaves_that_call_behind
             *((7, "invoke", "read", None), (7, "ok", "read", 2)),
             *((7, "invoke", "write", 3), (7, "ok", "write", 3)),
         ),
-        Registers(),
+        RegisterCodec(),
     )
     ops = made.history.ops
     assert [(op.process, op.session, op.completed == FOREVER) for op in ops] == [
@@ -57,7 +57,7 @@ def test_a_drain_is_dequeues_at_any_time_while_it_went_on() -> None:
             *((1, "invoke", "enqueue", 6), (1, "ok", "enqueue", 6), (0, "ok", "drain", taken)),
             *((0, "invoke", "drain", None), (0, "fail", "drain", None)),
         ),
-        Queues(),
+        QueueCodec(),
     )
     spans: object = [(op.process, op.call, op.invoked, op.completed) for op in made.history.ops]
     assert spans == [
@@ -76,10 +76,10 @@ def test_entries_that_end_no_call_are_counted() -> None:
             *((0, "invoke", "read", None), (0, "ok", "read", None)),
             *((1, "invoke", "write", 5), (1, "ok", "write", 5), (1, "info", "log", None)),
         ),
-        Registers(),
+        RegisterCodec(),
     )
     assert [op.call for op in made.history.ops] == [Write("register", 5)]
-    assert made.left_out == ((NO_CALL, 2), ("reads that answered nil", 1))
+    assert made.left_out == ((ORPHAN_COMPLETIONS, 2), ("reads that answered nil", 1))
 
 
 @pytest.mark.parametrize(
@@ -100,21 +100,21 @@ def test_entries_that_end_no_call_are_counted() -> None:
 def test_entries_that_do_not_fit_each_other_are_refused(
     lines: tuple[tuple[int, str, str, Data], ...], problem: str, field: str
 ) -> None:
-    with pytest.raises(Unreadable, match=problem) as caught:
-        assemble(entries(*lines), Registers())
+    with pytest.raises(CodecError, match=problem) as caught:
+        assemble(entries(*lines), RegisterCodec())
     assert (caught.value.entry.number, caught.value.field) == (1, field)
 
 
 def test_lone_completions_are_calls_without_an_order_between_clients() -> None:
     steps: list[Data] = [["append", "a", 1], ["r", "b", [7]]]
     lines = (0, "ok", "", steps), (1, "ok", "", steps), (0, "ok", "", steps)
-    made = assemble(entries(*lines), LISTS)
+    made = assemble(entries(*lines), LIST_TXNS)
     assert [(op.process, op.invoked, op.completed) for op in made.history.ops] == [
         *((0, 0, 0), (1, 0, 0), (0, 0, 0))
     ]
     assert made.history.ops[0].call == Txn("", (Append("a", 1), Read("b")))
-    assert (made.notes, made.timed) == ((NO_ORDER,), False)
-    timed = assemble(entries(*lines, times=(10, 20, 30)), LISTS)
+    assert (made.notes, made.timed) == ((NO_ORDER_NOTE,), False)
+    timed = assemble(entries(*lines, times=(10, 20, 30)), LIST_TXNS)
     # Each call began at some unknown time after the previous one of its process had ended.
     assert [(op.process, op.invoked, op.completed) for op in timed.history.ops] == [
         *((0, 0, 10), (1, 0, 20), (0, 10, 30))
@@ -137,5 +137,5 @@ def test_whatever_is_read_keeps_the_laws_of_a_history(steps: list[tuple[int, str
         lines.append((process, ending if calling[process] else "invoke", "read", 5))
         calling[process] = not calling[process]
     for known in ((), times):
-        made = assemble(entries(*lines, times=known), Registers())
+        made = assemble(entries(*lines, times=known), RegisterCodec())
         assert History.of(made.history.ops) == made.history

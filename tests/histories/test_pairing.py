@@ -12,15 +12,15 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     NodeDied,
     Note,
-    Opened,
     Settled,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.histories.pairing import NEVER_UNDONE, UNFINISHED, pair
+from hearsay.histories.pairing import NEVER_UNDONE, UNFINISHED, pair_events
 
 
 def invoked(op: int, time: int, process: int = 0) -> Invoked:
@@ -45,9 +45,9 @@ def ended(fault: int, time: int) -> FaultEnded:
 
 
 def test_completions_find_their_invocations() -> None:
-    history = pair(
+    history = pair_events(
         [
-            Opened(),
+            JournalHeader(),
             invoked(0, 1),
             invoked(1, 2, process=1),
             completed(1, 3, process=1, outcome=Failed("refused")),
@@ -67,17 +67,17 @@ def test_completions_find_their_invocations() -> None:
 
 
 def test_an_open_invocation_becomes_indeterminate() -> None:
-    (op,) = pair([Opened(), invoked(0, 1)]).ops
+    (op,) = pair_events([JournalHeader(), invoked(0, 1)]).ops
     assert op.outcome == UNFINISHED
     assert op.completed == FOREVER
 
 
 def test_no_events_make_an_empty_history() -> None:
-    assert pair([]).ops == ()
+    assert pair_events([]).ops == ()
 
 
 def test_faults_become_windows_and_unended_ones_last_until_the_end() -> None:
-    history = pair([Opened(), began(0, 5), ended(0, 9), began(1, 10), invoked(0, 30)])
+    history = pair_events([JournalHeader(), began(0, 5), ended(0, 9), began(1, 10), invoked(0, 30)])
     assert history.faults == (
         FaultWindow(
             kind="kill",
@@ -138,7 +138,7 @@ def test_malformed_sequences_are_refused_with_file_line_and_field(
     events: list[Event], line: int, field: str
 ) -> None:
     with pytest.raises(MalformedHistory) as caught:
-        pair([Opened(), *events], file="journal.jsonl")
+        pair_events([JournalHeader(), *events], file="journal.jsonl")
     assert (caught.value.file, caught.value.line, caught.value.field) == (
         "journal.jsonl",
         line,
@@ -149,4 +149,4 @@ def test_malformed_sequences_are_refused_with_file_line_and_field(
 @pytest.mark.parametrize(("time", "said"), [(0, "before it was invoked"), (FOREVER, "too large")])
 def test_a_completion_is_refused_for_the_right_reason(time: int, said: str) -> None:
     with pytest.raises(MalformedHistory, match=said):
-        pair([Opened(), invoked(0, 1), completed(0, time)], file="journal.jsonl")
+        pair_events([JournalHeader(), invoked(0, 1), completed(0, time)], file="journal.jsonl")

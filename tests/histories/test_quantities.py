@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.quantities import counted_phrase, describe_duration, format_count, how_often
+from hearsay.histories.quantities import (
+    describe_duration,
+    format_count,
+    format_count_phrase,
+    format_times,
+)
 
 
 @pytest.mark.parametrize(
@@ -31,7 +36,7 @@ def test_counts_agree_with_their_nouns() -> None:
 
 
 def test_how_often_something_happened_is_a_word_if_there_is_one() -> None:
-    assert [how_often(times) for times in (0, 1, 2000)] == ["never", "once", "2,000 times"]
+    assert [format_times(times) for times in (0, 1, 2000)] == ["never", "once", "2,000 times"]
 
 
 @pytest.mark.parametrize(
@@ -47,5 +52,5 @@ def test_how_often_something_happened_is_a_word_if_there_is_one() -> None:
     ],
 )
 def test_a_phrase_is_put_in_the_singular_for_one(plural: str, singular: str) -> None:
-    assert counted_phrase(1, plural) == f"1 {singular}"
-    assert counted_phrase(2_000, plural) == f"2,000 {plural}"
+    assert format_count_phrase(1, plural) == f"1 {singular}"
+    assert format_count_phrase(2_000, plural) == f"2,000 {plural}"

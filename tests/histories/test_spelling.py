@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from hearsay.base.spelling import did_you_mean, not_one_of
-from hearsay.histories.validation import misfit_of
+from hearsay.histories.validation import parse_validation_error
 
 KNOWN = ("register", "set", "old-jepsen-edn", "jepsen-edn", "n1", "node1")
 
@@ -47,4 +47,4 @@ class Document(msgspec.Struct):
 def test_fields_and_words_of_a_document_are_suggested(row: object, meant: str) -> None:
     with pytest.raises(msgspec.ValidationError) as refused:
         msgspec.convert({"rows": [row]}, Document)
-    assert f"; did you mean {meant}? " in misfit_of(refused.value, Document)[1]
+    assert f"; did you mean {meant}? " in parse_validation_error(refused.value, Document)[1]

@@ -24,10 +24,10 @@ from hearsay.checker.verdict import Inconclusive
 from hearsay.export.table import write_csv, write_parquet
 from hearsay.histories import call as stock
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Txn, Write, observes
-from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.codecs.registers import Registers
-from hearsay.histories.formats.codecs.user_calls import UserCalls
+from hearsay.histories.formats.codecs.registers import RegisterCodec
+from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.formats.exported import export
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
@@ -35,10 +35,10 @@ from hearsay.histories.journal import decode_event, encode_event
 from hearsay.histories.notation import describe_call
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.user_calls import restore_calls
-from hearsay.histories.values import freeze, freeze_call, identity, same, value_of
+from hearsay.histories.values import freeze, freeze_call, strict_equal, value_from_key, value_key
 from hearsay.system_under_test.user_code.client import with_prefix
 
-SHOWN = UserCalls(is_for_display=True)
+SHOWN = UserCallCodec(is_for_display=True)
 
 
 @dataclass(frozen=True)
@@ -87,7 +87,7 @@ def ok(*answers: Any) -> Ok:
 
 
 def events_of(made: History) -> list[Event]:
-    events: list[Event] = [Opened(workload="names")]
+    events: list[Event] = [JournalHeader(workload="names")]
     for op in made.ops:
         ended = Nanos(op.invoked + 1)
         events.append(Invoked(time=op.invoked, op=op.index, process=op.process, call=op.call))
@@ -134,17 +134,17 @@ def test_every_value_comes_back_from_the_journal_the_same(value: Any) -> None:
     _, tagged, answered, written, _ = map(decode_event, map(encode_event, events_of(made)))
     back: Any = (tagged, answered, written)
     frozen = freeze(value)
-    assert same(back[0].call.fields["tags"], frozen)
-    assert same(back[1].outcome.values[0], frozen)
-    assert same(back[2].call.micro[0].value, frozen)
-    assert same(value_of(identity(frozen)), frozen)
+    assert strict_equal(back[0].call.fields["tags"], frozen)
+    assert strict_equal(back[1].outcome.values[0], frozen)
+    assert strict_equal(back[2].call.micro[0].value, frozen)
+    assert strict_equal(value_from_key(value_key(frozen)), frozen)
 
 
 @pytest.mark.parametrize(
     "wrap", [lambda x: [x], lambda x: {x}, lambda x: {"a": x}, lambda x: {x: 0}]
 )
 def test_one_and_true_differ_at_any_depth(wrap: Callable[[object], object]) -> None:
-    assert len({identity(freeze(wrap(one))) for one in (1, 1.0, True, 1)}) == 3
+    assert len({value_key(freeze(wrap(one))) for one in (1, 1.0, True, 1)}) == 3
 
 
 def test_a_frozen_dict_serves_as_a_dict_but_cannot_change() -> None:
@@ -171,7 +171,7 @@ def test_a_wrong_call_is_refused_with_what_is_wrong() -> None:
 
     endless: list[object] = []
     endless.append(endless)
-    for call, said in (
+    for call, message in (
         (Thawed("a"), "Thawed is not frozen"),
         (Bare(), "Bare is not a dataclass"),
         (Undecorated("a", "b"), "Undecorated is not a dataclass"),
@@ -180,7 +180,7 @@ def test_a_wrong_call_is_refused_with_what_is_wrong() -> None:
         (Tag("k", float("nan")), "nan cannot be recorded"),
         (Tag("k", endless), "nested"),
     ):
-        with pytest.raises(MalformedHistory, match=f"op 0: .*{said}"):
+        with pytest.raises(MalformedHistory, match=f"op 0: .*{message}"):
             history((call, ok()))
 
 
@@ -214,10 +214,10 @@ def test_the_class_that_the_users_code_names_wins_over_a_newer_one(tmp_path: Pat
 
 
 def test_a_users_read_is_not_known_to_a_stock_codec() -> None:
-    knows = Registers().vocabulary.knows
+    knows = RegisterCodec().vocabulary.allows
     assert knows(stock.Read("k"))
     assert not knows(Read("k"))
-    assert SHOWN.vocabulary.knows(Read("k"))
+    assert SHOWN.vocabulary.allows(Read("k"))
 
 
 def test_a_stored_call_without_a_class_is_bad_input() -> None:
@@ -230,7 +230,7 @@ def test_an_export_gives_back_the_journal(tmp_path: Path) -> None:
     lines = export(read, SHOWN, events_of(read)).lines
     assert ':f :rename, :index 1, :process 0, :time 0, :type :invoke, :value {:old "a"' in lines[1]
     (tmp_path / "run.edn").write_text("\n".join(lines))
-    for codec in (SHOWN, UserCalls.of(judge)):
+    for codec in (SHOWN, UserCallCodec.of(judge)):
         back = read_history(tmp_path / "run.edn", codec).history
         assert restore_calls(back, judge).ops == MIXED.ops
 
@@ -254,7 +254,7 @@ def test_entries_become_the_users_calls(  # noqa: PLR0917
     path = tmp_path / "history.edn"
     entry = "{:process 0 :type :%s :f :%s %s}\n"
     path.write_text(entry % ("invoke", f, asked) + entry % ("ok", f, answered))
-    reading = read_history(path, UserCalls.of(judge))
+    reading = read_history(path, UserCallCodec.of(judge))
     assert [(op.call, op.outcome) for op in reading.history.ops] == [(call, outcome)]
     assert reading.left_out == ()
 
@@ -272,20 +272,20 @@ def test_an_entry_that_fits_no_class_is_bad_input(entry: str, said: str, tmp_pat
     path = tmp_path / "history.edn"
     path.write_text(f"{{:process 0 :type :invoke {entry}}}\n")
     with pytest.raises(MalformedHistory, match=f"line 1.*{said}"):
-        read_history(path, UserCalls.of(judge))
+        read_history(path, UserCallCodec.of(judge))
 
 
 def test_a_field_that_the_class_lacks_is_counted_as_left_out(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text('{:process 0 :type :invoke :f :rename :old "a" :new "b" :force true}')
-    left_out = read_history(path, UserCalls.of(judge)).left_out
+    left_out = read_history(path, UserCallCodec.of(judge)).left_out
     assert left_out == (("values of the unknown field 'force'", 1),)
 
 
 def test_a_stock_call_from_a_file_holds_a_map_as_a_mapping(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text("{:process 0 :type :invoke :f :write :value {:a [1 #{2}]}}")
-    call: Any = read_history(path, UserCalls.of(judge)).history.ops[0].call
+    call: Any = read_history(path, UserCallCodec.of(judge)).history.ops[0].call
     assert call.value == {"a": [1, {2}]}
 
 

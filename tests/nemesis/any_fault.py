@@ -12,23 +12,22 @@ from typing import Final, get_args
 from hypothesis import strategies as st
 
 from hearsay.base.names import MS, Nanos, NodeId
-from hearsay.nemesis.conditions import STEPS
+from hearsay.nemesis.conditions import SIMULATED_MOMENTS
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
+from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
+from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
 from hearsay.nemesis.faults.disk import (
-    FailSync,
-    FillDisk,
-    LosePower,
-    ReadOnlyDisk,
-    SlowDisk,
-    TearLog,
+    CrashTorn,
+    DiskFailSync,
+    DiskFull,
+    DiskReadOnly,
+    DiskSlow,
+    PowerLoss,
 )
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
-    CloseSlowly,
-    FlappingPrimary,
+    FlappingPartition,
     HalfOpenConnections,
     Halves,
     Isolate,
@@ -43,6 +42,7 @@ from hearsay.nemesis.faults.network import (
     ResetConnections,
     Shun,
     Sieve,
+    SlowCloseConnections,
     SlowLinks,
     Throttle,
 )
@@ -50,7 +50,7 @@ from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLea
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionLimit,
     Cut,
     Distribution,
     Flapping,
@@ -63,7 +63,7 @@ from hearsay.nemesis.links.conditions import (
     SlowClose,
     Throttled,
 )
-from hearsay.nemesis.partition import RING_MIN
+from hearsay.nemesis.partition import RING_NODES_MIN
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -113,7 +113,7 @@ def conditions() -> st.SearchStrategy[Condition]:
         slow,
         st.builds(Throttled, st.integers(1_000, 1_000_000)),
         st.builds(SlowClose, LATENCIES),
-        st.builds(Crowded, st.integers(1, 10)),
+        st.builds(ConnectionLimit, st.integers(1, 10)),
         st.builds(Flapping, LATENCIES),
         st.builds(Lossy, PROBABILITIES, PROBABILITIES, PROBABILITIES),
         rpc_fault,
@@ -133,7 +133,7 @@ def partitions(nodes: Sequence[NodeId]) -> st.SearchStrategy[PartitionFault]:
         st.builds(Shun, target, how=how),
         st.builds(Sieve, PROBABILITIES, how=how),
     ]
-    if len(nodes) >= RING_MIN:
+    if len(nodes) >= RING_NODES_MIN:
         shapes.append(st.builds(MajoritiesRing, how=how))
     return st.one_of(shapes)
 
@@ -151,14 +151,16 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         st.builds(RefuseConnections, target),
         st.builds(HalfOpenConnections, target),
         st.builds(LimitConnections, target, st.integers(1, 10)),
-        st.builds(CloseSlowly, target, LATENCIES),
+        st.builds(SlowCloseConnections, target, LATENCIES),
         st.sampled_from(get_args(AnyCallFault)).flatmap(
             lambda kind: st.builds(kind, target, probability=PROBABILITIES)
         ),
-        st.builds(FlappingPrimary, LATENCIES),
+        st.builds(FlappingPartition, LATENCIES),
         st.builds(ResetConnections, target),
-        st.builds(LosePower, target, st.booleans()),
-        st.builds(CrashAt, target, st.sampled_from(STEPS), st.integers(1, 30), st.just("")),
+        st.builds(PowerLoss, target, st.booleans()),
+        st.builds(
+            CrashAt, target, st.sampled_from(SIMULATED_MOMENTS), st.integers(1, 30), st.just("")
+        ),
         st.builds(
             LossyLinks,
             target,
@@ -166,15 +168,15 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
             duplication=PROBABILITIES,
             straggling=PROBABILITIES,
         ),
-        st.builds(BumpClock, target, st.integers(-2_000, 10_000).map(lambda ms: ms * MS)),
-        st.builds(SkewClock, target, st.integers(-2_000, 10_000).map(lambda ms: ms * MS)),
-        st.builds(DriftClock, target, st.integers(-500_000, 1_000_000)),
-        st.builds(StrobeClock, target, LATENCIES, LATENCIES),
-        st.sampled_from((FlipBit, LoseDisk, TearLog, FillDisk, ReadOnlyDisk, FailSync)).flatmap(
-            lambda kind: st.builds(kind, target)
-        ),
+        st.builds(ClockBump, target, st.integers(-2_000, 10_000).map(lambda ms: ms * MS)),
+        st.builds(ClockSkew, target, st.integers(-2_000, 10_000).map(lambda ms: ms * MS)),
+        st.builds(ClockRate, target, st.integers(-500_000, 1_000_000)),
+        st.builds(ClockStrobe, target, LATENCIES, LATENCIES),
+        st.sampled_from(
+            (FlipBit, WipeDisk, CrashTorn, DiskFull, DiskReadOnly, DiskFailSync)
+        ).flatmap(lambda kind: st.builds(kind, target)),
         st.sampled_from((RemoveNode, ReplaceNode, TransferLeadership)).flatmap(
             lambda kind: st.builds(kind, target)
         ),
-        st.builds(SlowDisk, target, LATENCIES),
+        st.builds(DiskSlow, target, LATENCIES),
     )

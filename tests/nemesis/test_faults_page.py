@@ -38,7 +38,10 @@ def test_the_schedule_on_the_page_is_one() -> None:
     described = read(example, NODES).describe().splitlines()
     assert len(described) == 7
     assert described[1].endswith("isolate the leader")
-    assert "when n0 changes version-2/" in read(events, NODES, Catalogue(unseen={})).describe()
+    assert (
+        "when n0 changes version-2/"
+        in read(events, NODES, Catalogue(unsupported_triggers={})).describe()
+    )
     assert "'before-write' of *.wal (occurrence 10)" in read(crash, NODES, Catalogue()).describe()
     met, slowed, _ = read(links, NODES).describe().splitlines()
     assert met.endswith(

@@ -15,8 +15,14 @@ from hearsay.nemesis.faults.network import Bridge, Isolate, MajoritiesRing, OneW
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import inject
-from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.schedule import Schedule, Timed, check_fits, heal_at, misfit
+from hearsay.nemesis.parts import Controls
+from hearsay.nemesis.schedule import (
+    Schedule,
+    TimedFault,
+    check_against_cluster,
+    fault_mismatch,
+    heal_at,
+)
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import FakeSystem, node_names
 from tests.nemesis.any_fault import faults
@@ -39,19 +45,19 @@ N9 = Named((NodeId("n0"), NodeId("n9")))
 def test_a_misfit_is_told_with_its_field(
     fault: Fault, count: int, field: str, problem: str
 ) -> None:
-    found = misfit(fault, node_names(count))
+    found = fault_mismatch(fault, node_names(count))
     assert found is not None
     assert found[0] == field
     assert found[1].startswith(problem)
-    assert misfit(fault, node_names(10)) is None
+    assert fault_mismatch(fault, node_names(10)) is None
 
 
 def test_the_step_that_does_not_fit_is_named() -> None:
-    steps = [Timed(at_ns=Nanos(at), duration_ns=Nanos(1), fault=Pause(N9)) for at in (3, 4)]
+    steps = [TimedFault(at_ns=Nanos(at), duration_ns=Nanos(1), fault=Pause(N9)) for at in (3, 4)]
     paused = Schedule(steps=(*steps, heal_at(9)))
     with pytest.raises(MalformedSchedule, match="step 0: target: 'n9' is not one of"):
-        check_fits(paused, node_names(9))
-    check_fits(paused, node_names(10))
+        check_against_cluster(paused, node_names(9))
+    check_against_cluster(paused, node_names(10))
 
 
 @given(
@@ -61,12 +67,12 @@ def test_whatever_is_drawn_for_a_cluster_fits_it_unless_it_needs_more_nodes(
     drawn: tuple[int, Fault],
 ) -> None:
     count, fault = drawn
-    found = misfit(fault, node_names(count))
+    found = fault_mismatch(fault, node_names(count))
     assert found is None or found[0] == "kind"
 
 
 async def test_fault_that_fits_can_be_aimed() -> None:
     for count in range(1, 7):
         for fault in (Isolate(All()), Bridge(), MajoritiesRing(), Kill(All())):
-            if misfit(fault, node_names(count)) is None:
-                assert (await inject(fault, Parts.of(FakeSystem(count)), random.Random(1))).nodes
+            if fault_mismatch(fault, node_names(count)) is None:
+                assert (await inject(fault, Controls.of(FakeSystem(count)), random.Random(1))).nodes

@@ -19,13 +19,13 @@ from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import operator
-from hearsay.nemesis.errors import Missed, NobodyToHit
+from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.faults.network import FlappingPrimary, Isolate
+from hearsay.nemesis.faults.network import FlappingPartition, Isolate
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import Pause
-from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role
 
 pytestmark = pytest.mark.live
@@ -104,7 +104,7 @@ def running(made: System, directory: Path) -> LiveSystem:
     return LiveSystem(made, 3, directory, random.Random(1))
 
 
-async def hit(system: LiveSystem, what: Fault, *held: Injected) -> Injected:
+async def hit(system: LiveSystem, what: Fault, *held: InjectedFault) -> InjectedFault:
     return await inject(what, system.parts, random.Random(1), held)
 
 
@@ -115,9 +115,9 @@ async def test_a_fault_hits_the_nodes_that_it_does_not_miss(tmp_path: Path) -> N
         assert (did.kind, did.nodes, did.effect) == ("compact", ("n0", "n2"), True)
         assert did.detail.startswith("one of 3; missed n1: compact(): ConnectionRefusedError")
         made.refusing = {"compact n1"}
-        with pytest.raises(Missed):
+        with pytest.raises(FaultFailed):
             await hit(system, Custom(N1, "compact"))
-    assert system.guarded.wrong is None
+    assert system.guarded.user_error is None
 
 
 @pytest.mark.parametrize("name", ["lock", "latch"])
@@ -126,20 +126,20 @@ async def test_a_generator_is_undone_once(tmp_path: Path, name: str, end: str) -
     async with running(made := Elsewhere(), tmp_path) as system:
         did = await hit(system, Custom(N0, name))
         assert (made.done, did.detail) == (["lock n0"], "The table is locked")
-        with pytest.raises(Missed, match="already"):
+        with pytest.raises(FaultFailed, match="already"):
             await hit(system, Custom(N0, name))
         if end != "exit":
             await (undo(did, system.parts) if end == "undo" else heal_all(system.parts))
             assert made.done == ["lock n0", "unlock n0"]
     assert made.done == ["lock n0", "unlock n0"]
-    assert system.guarded.wrong is None
+    assert system.guarded.user_error is None
 
 
 async def test_undoing_waits_for_a_node_that_is_out_of_action(tmp_path: Path) -> None:
     async with running(made := Elsewhere(), tmp_path) as system:
         did = await hit(system, Custom(N0, "lock"))
         await hit(system, Pause(N0))
-        with pytest.raises(Missed, match="undone at the end"):
+        with pytest.raises(FaultFailed, match="undone at the end"):
             await undo(did, system.parts)
         await heal_all(system.parts)
         assert made.done == ["lock n0", "resume n0", "unlock n0"]
@@ -149,7 +149,7 @@ async def test_a_role_is_hit_only_in_its_nodes(tmp_path: Path) -> None:
     async with running(Elsewhere(), tmp_path) as system:
         paused = await hit(system, Pause(Role("router")))
         assert paused.nodes == ("n0",)
-        with pytest.raises(NobodyToHit, match="no router"):
+        with pytest.raises(NoTarget, match="no router"):
             await hit(system, Custom(Role("router"), "compact"), paused)
 
 
@@ -188,15 +188,15 @@ async def test_a_mistake_is_blamed_with_its_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: Any, said: str
 ) -> None:
     if method is hangs:
-        monkeypatch.setattr(operator, "ORDER_MAX_S", 0.01)
+        monkeypatch.setattr(operator, "CONTROL_TIMEOUT_S", 0.01)
     made = type("Wrong", (Elsewhere,), {"wrong": fault(method)})()
     async with running(made, tmp_path) as system:
-        with pytest.raises(Missed):
+        with pytest.raises(FaultFailed):
             await undo(await hit(system, Custom(N0, "wrong")), system.parts)
-    assert said in str(system.guarded.wrong)
+    assert said in str(system.guarded.user_error)
     system.guarded.has_answered = True  # Even a history with answers gets no verdict.
     with pytest.raises(UserCodeFailed, match=r"test_operator\.py:"):
-        system.guarded.check()
+        system.guarded.raise_user_error()
 
 
 async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> None:
@@ -212,7 +212,7 @@ async def test_a_node_that_was_not_removed_is_not_replaced(tmp_path: Path) -> No
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"remove n1"}
         assert (await hit(system, ReplaceNode(N1))).effect is False
-        assert system.nodes.runs("n1")
+        assert system.nodes.is_running("n1")
 
 
 async def test_the_last_member_stays(tmp_path: Path) -> None:
@@ -236,7 +236,7 @@ async def test_flapping_isolates_the_nodes_in_turn(tmp_path: Path) -> None:
     async with running(made := Elsewhere(), tmp_path) as system:
         last = {"0>2", "2>0", "1>2", "2>1"}
         made.on_cut = lambda: made.cuts == last and loop.call_soon_threadsafe(moved.set)
-        did = await hit(system, FlappingPrimary(Nanos(10 * MS)))
+        did = await hit(system, FlappingPartition(Nanos(10 * MS)))
         await asyncio.wait_for(moved.wait(), 20)
         await undo(did, system.parts)
         assert made.cuts == set()

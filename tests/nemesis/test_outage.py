@@ -6,13 +6,13 @@ import random
 
 import pytest
 
-from hearsay.nemesis.errors import NobodyToHit
+from hearsay.nemesis.errors import NoTarget
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.inject import Injected, inject, undo
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.inject import InjectedFault, inject, undo
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from tests.fake_system import FakeSystem, node_names
 
@@ -21,18 +21,18 @@ N0, N1, N2, N3, N4 = node_names(5)
 
 async def overlapped(
     system: FakeSystem, *faults: Fault, seed: int = 1
-) -> tuple[list[Injected], list[str]]:
+) -> tuple[list[InjectedFault], list[str]]:
     """Try to inject each of ``faults``, without undoing any.
 
     Return (the injected faults, the error messages of those that found no node to hit).
     """
     rng = random.Random(seed)
-    held: list[Injected] = []
+    held: list[InjectedFault] = []
     refused = []
     for fault in faults:
         try:
-            held.append(await inject(fault, Parts.of(system), rng, held))
-        except NobodyToHit as error:
+            held.append(await inject(fault, Controls.of(system), rng, held))
+        except NoTarget as error:
             refused.append(str(error))
     return held, refused
 
@@ -62,9 +62,9 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
 async def test_undoing_reverts_what_was_done_and_nothing_else() -> None:
     system = FakeSystem(count=5)
     (kill, pause), _ = await overlapped(system, Kill(Named((N0,))), Pause(Named((N3,))))
-    await undo(kill, Parts.of(system))
+    await undo(kill, Controls.of(system))
     assert (system.dead, system.paused) == (set(), {N3})
-    await undo(pause, Parts.of(system))
+    await undo(pause, Controls.of(system))
     assert system.healthy
 
 
@@ -110,9 +110,9 @@ async def test_removed_nodes_come_back_one_fault_at_a_time() -> None:
     (first, second), _ = await overlapped(
         system, RemoveNode(Named((N0,))), RemoveNode(Named((N1,)))
     )
-    assert (await undo(first, Parts.of(system))).words == "n0 was added"
+    assert (await undo(first, Controls.of(system))).description == "n0 was added"
     assert system.removed == {N1}
-    assert (await undo(second, Parts.of(system))).words == "n1 was added"
+    assert (await undo(second, Controls.of(system))).description == "n1 was added"
 
 
 async def test_the_leader_that_is_to_end_already_is_replaced_and_the_detail_says_so() -> None:

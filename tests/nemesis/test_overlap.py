@@ -15,41 +15,44 @@ from hypothesis import strategies as st
 
 from hearsay import Node, Reconfigurable
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.faults.clock import DriftClock
-from hearsay.nemesis.faults.disk import FailSync, FillDisk, LosePower, SlowDisk
+from hearsay.nemesis.faults.clock import ClockRate
+from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskSlow, PowerLoss
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
-from hearsay.nemesis.inject import Injected, heal_all, inject, undo
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import Named
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
 from tests.supervised import require_supervisor
 from tests.system_under_test.gossip_raft.watched import done
 from tests.system_under_test.nodes.test_recovery import LISTENS, Recovering
 
 N0, N1 = Named((NodeId("n0"),)), Named((NodeId("n1"),))
-ENDING = (Kill, Terminate, LosePower)
+ENDING = (Kill, Terminate, PowerLoss)
 FAULTS = [
     fault
     for whom in (N0, N1)
     for fault in (
-        *(kind(whom) for kind in (*ENDING, Pause, FillDisk, FailSync, RemoveNode, CrashAt)),
-        SlowDisk(whom, Nanos(MS)),
-        DriftClock(whom, 100),
+        *(kind(whom) for kind in (*ENDING, Pause, DiskFull, DiskFailSync, RemoveNode, CrashAt)),
+        DiskSlow(whom, Nanos(MS)),
+        ClockRate(whom, 100),
     )
 ]
 Step = NodeFault | int
 """A fault to inject, or the place among the active ones of a fault to undo."""
 STEPS = st.lists(st.sampled_from(FAULTS) | st.integers(0, 3), min_size=3, max_size=10)
-SLOW_THEN_KILL: list[Step] = [SlowDisk(N1, Nanos(MS)), Kill(N1), 0, 0]
+SLOW_THEN_KILL: list[Step] = [DiskSlow(N1, Nanos(MS)), Kill(N1), 0, 0]
 
 
-async def play(steps: Sequence[Step], parts: Parts, is_paused: Callable[[NodeId], bool]) -> None:
-    active: list[Injected] = []
+async def play(steps: Sequence[Step], parts: Controls, is_paused: Callable[[NodeId], bool]) -> None:
+    active: list[InjectedFault] = []
     for step in steps:
         if not isinstance(step, int):
             with suppress(NemesisError):  # Its node is out of action already.
@@ -58,7 +61,9 @@ async def play(steps: Sequence[Step], parts: Parts, is_paused: Callable[[NodeId]
             await undo(active.pop(step % len(active)), parts)
         for node in parts.names:
             suffered = tuple(type(each.fault) for each in active if node in each.nodes)
-            if CrashAt not in suffered and FailSync not in suffered:  # These may strike, or not.
+            if (
+                CrashAt not in suffered and DiskFailSync not in suffered
+            ):  # These may strike, or not.
                 assert parts.nodes.is_up(node) == set(ENDING).isdisjoint(suffered), (node, step)
                 assert is_paused(node) == (Pause in suffered), (node, step)
             assert sum(kind is RemoveNode for kind in suffered) <= 1
@@ -70,9 +75,9 @@ async def play(steps: Sequence[Step], parts: Parts, is_paused: Callable[[NodeId]
 @example(SLOW_THEN_KILL)
 @example([RemoveNode(N1), RemoveNode(N1), 0])
 def test_simulated_nodes_are_up_as_the_model_says(steps: list[Step]) -> None:
-    cluster = SimulatedCluster(WorldOptions(), lambda name: derive(1, name))
+    cluster = SimulatedCluster(ClusterOptions(), lambda name: derive_rng(1, name))
     cluster.scheduler.run_for(2 * SECOND)
-    done(play(steps, Parts.of(cluster), lambda node: cluster.lives[node].paused))
+    done(play(steps, Controls.of(cluster), lambda node: cluster.processes[node].paused))
 
 
 class Listening(Recovering, Reconfigurable):
@@ -99,7 +104,9 @@ def test_live_nodes_are_up_as_the_model_says(tmp_path: Path) -> None:
     def check(steps: list[Step]) -> None:
         nodes = system.nodes
         try:
-            runner.run(play(steps, system.parts, lambda it: nodes.runs(it) != nodes.is_awake(it)))
+            runner.run(
+                play(steps, system.parts, lambda it: nodes.is_running(it) != nodes.is_active(it))
+            )
         finally:
             runner.run(heal_all(system.parts))
 

@@ -10,8 +10,8 @@ from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape
-from hearsay.nemesis.faults.base import Scene
-from hearsay.nemesis.faults.network import FlappingPrimary
+from hearsay.nemesis.faults.base import ClusterView
+from hearsay.nemesis.faults.network import FlappingPartition
 from tests.fake_system import cuts_in, node_names
 
 
@@ -93,10 +93,10 @@ def test_of_a_non_transitive_pair_neither_hears_the_other_and_all_others_hear_bo
 @settings(deadline=None)
 @given(orders(smallest=3))
 def test_a_flapping_primary_component_is_always_all_nodes_but_one(order: list[NodeId]) -> None:
-    fault = FlappingPrimary(Nanos(1))
-    scene = Scene(tuple(order), None, random.Random(0))
-    _, links = fault.aim(scene)
-    parts = list(fault.parts(links))
+    fault = FlappingPartition(Nanos(1))
+    view = ClusterView(tuple(order), None, random.Random(0))
+    _, links = fault.choose_links(view)
+    parts = list(fault.phases(links))
     alone = []
     for period in range(2 * len(order)):
         cuts = frozenset().union(*(part for how, part in parts if how.cuts_in(period)))
@@ -137,7 +137,7 @@ def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
     nodes = node_names(50)
     cuts = partition.between(nodes[2:3], nodes[9:])
     assert partition.describe_cuts(cuts) == "n2 <-x-> n9, n2 <-x-> n10, n2 <-x-> n11 and 38 more"
-    assert partition.describe_silence(cuts).endswith(
+    assert partition.describe_partition(cuts).endswith(
         "n9, n10, n11, n12, n13, n14, n15, n16 and 33 more"
     )
 
@@ -153,4 +153,4 @@ def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
     ],
 )
 def test_cuts_are_told_as_who_does_not_hear_whom(cuts: str, said: str) -> None:
-    assert partition.describe_silence([Link(*cut) for cut in cuts_in(cuts)]) == said
+    assert partition.describe_partition([Link(*cut) for cut in cuts_in(cuts)]) == said

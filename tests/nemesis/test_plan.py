@@ -13,7 +13,7 @@ from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, kind_of
 from hearsay.nemesis.faults.network import Isolate, MajoritiesRing
 from hearsay.nemesis.faults.process import Kill, Pause, Terminate
-from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_usual, variants_of
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_default_variant, variants_of
 from hearsay.nemesis.plan import Pace, plan
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import node_names
@@ -63,7 +63,9 @@ def test_any_plan_is_lawful_and_ends_in_time(
 
 def test_the_seed_alone_decides() -> None:
     def drawn(seed: int) -> str:
-        return plan(random.Random(seed), STOCK.routine(), node_names(5), HALF_MINUTE).describe()
+        return plan(
+            random.Random(seed), STOCK.default_kinds(), node_names(5), HALF_MINUTE
+        ).describe()
 
     assert drawn(7) == drawn(7)
     assert len({drawn(seed) for seed in range(20)}) == 20
@@ -150,7 +152,9 @@ def test_an_unknown_kind_is_refused_with_those_known() -> None:
 
 def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
     usual = {
-        kind: " ".join(name.partition(":")[2] for name in filter(is_usual, variants_of(kind)))
+        kind: " ".join(
+            name.partition(":")[2] for name in filter(is_default_variant, variants_of(kind))
+        )
         for kind in KINDS
     }
     assert usual == {

@@ -7,8 +7,8 @@ import random
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis.errors import NobodyToHit
-from hearsay.nemesis.faults.base import Scene
+from hearsay.nemesis.errors import NoTarget
+from hearsay.nemesis.faults.base import ClusterView
 from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.outage import Outage
@@ -23,8 +23,8 @@ def test_every_damage_hits_and_a_majority_never_is(
 ) -> None:
     rng, nodes, damaged = random.Random(1), node_names(count), set[NodeId]()
     for _ in range(30):
-        scene = Scene(tuple(nodes), rng.choice(nodes), rng, damaged=damaged)
-        hit = Outage().choose(FlipBit(target), scene).nodes
+        view = ClusterView(tuple(nodes), rng.choice(nodes), rng, damaged=damaged)
+        hit = Outage().choose(FlipBit(target), view).nodes
         assert hit
         damaged.update(hit)
     assert len(damaged) == minority
@@ -32,8 +32,8 @@ def test_every_damage_hits_and_a_majority_never_is(
 
 def test_only_damage_spares_a_named_node() -> None:
     n0, n1, _ = nodes = tuple(node_names(3))
-    scene = Scene(nodes, None, random.Random(1), damaged={n0})
-    with pytest.raises(NobodyToHit, match="damage stays on n0, because a majority"):
-        Outage().choose(FlipBit(Named((n1,))), scene)
-    assert Outage().choose(Kill(Named((n1,))), scene).nodes == (n1,)
-    assert Outage().choose(FlipBit(Named((n1,))), Scene(nodes, None, scene.rng)).nodes == (n1,)
+    view = ClusterView(nodes, None, random.Random(1), damaged={n0})
+    with pytest.raises(NoTarget, match="damage stays on n0, because a majority"):
+        Outage().choose(FlipBit(Named((n1,))), view)
+    assert Outage().choose(Kill(Named((n1,))), view).nodes == (n1,)
+    assert Outage().choose(FlipBit(Named((n1,))), ClusterView(nodes, None, view.rng)).nodes == (n1,)

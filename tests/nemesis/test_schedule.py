@@ -17,7 +17,7 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
 )
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.schedule import Schedule, Timed, decode, encode
+from hearsay.nemesis.schedule import Schedule, TimedFault, decode, encode
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from hearsay.strategies import schedules_of
 from tests.fake_system import node_names
@@ -36,8 +36,8 @@ EVERY_FAULT: tuple[Fault, ...] = (
 )
 
 
-def timed(at: int, duration: int, fault: Fault) -> Timed:
-    return Timed(at_ns=Nanos(at), duration_ns=Nanos(duration), fault=fault)
+def timed(at: int, duration: int, fault: Fault) -> TimedFault:
+    return TimedFault(at_ns=Nanos(at), duration_ns=Nanos(duration), fault=fault)
 
 
 def schedule_of(*faults: Fault) -> Schedule:
@@ -112,7 +112,7 @@ def test_faults_may_overlap() -> None:
         ),
     ],
 )
-def test_a_broken_law_names_step_and_field(steps: tuple[Timed, ...], problem: str) -> None:
+def test_a_broken_law_names_step_and_field(steps: tuple[TimedFault, ...], problem: str) -> None:
     with pytest.raises(MalformedSchedule) as raised:
         Schedule(steps=steps)
     assert str(raised.value).startswith(problem)

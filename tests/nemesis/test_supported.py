@@ -11,7 +11,7 @@ import pytest
 from hearsay import Files, Node, System, fault
 from hearsay.base.errors import BadInput
 from hearsay.base.names import SECOND, Nanos
-from hearsay.lab.own_faults import SIMULATED
+from hearsay.lab.own_faults import SIMULATED_FAULTS
 from hearsay.nemesis import schedule, supported, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
@@ -22,9 +22,9 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import faults_of
 from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.plan import plan
-from hearsay.nemesis.supported import Means, catalogue_of
+from hearsay.nemesis.supported import Mechanism, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role
-from hearsay.planning.faults import left_out
+from hearsay.planning.faults import describe_omitted_faults
 from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
@@ -83,19 +83,19 @@ def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
     assert faults(made, "power") == {"power"}
     assert "power" not in faults(made, "kill:all")
     assert not {"power", "clock:skew", "crash:torn", "crash", "disk"} & {
-        *catalogue_of(made).routine()
+        *catalogue_of(made).default_kinds()
     }
 
 
 def test_all_has_partitions_for_nodes_elsewhere_only_if_they_can_be_cut() -> None:
-    assert "partition" not in catalogue_of(system(address=method)).routine()
-    routine = catalogue_of(system(address=method, cut=method, heal=method)).routine()
+    assert "partition" not in catalogue_of(system(address=method)).default_kinds()
+    routine = catalogue_of(system(address=method, cut=method, heal=method)).default_kinds()
     assert {"partition", "partition:flapping"} <= {*routine}
     assert "partition:slow" not in routine
 
 
 def test_all_leaves_out_what_needs_more_nodes() -> None:
-    routine = catalogue_of(Store()).routine(node_names(1))
+    routine = catalogue_of(Store()).default_kinds(node_names(1))
     assert {"kill", "compact", "read-only"} <= {*routine}
     assert "partition" not in routine
 
@@ -168,8 +168,8 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: st
 
 def test_the_built_in_cluster_earns_every_stock_fault() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
-    assert catalogue.supported().keys() == {*SIMULATED.kinds, "clock-failover"}
-    assert list(catalogue.left_out(node_names(5))) == ["only on request"]
+    assert catalogue.supported().keys() == {*SIMULATED_FAULTS.kinds, "clock-failover"}
+    assert list(catalogue.excluded_kinds(node_names(5))) == ["only on request"]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 
 
@@ -178,12 +178,14 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
 ) -> None:
     tried: list[bool] = []
 
-    def obstacle() -> str:
+    def unsupported_reason() -> str:
         tried.append(True)
         return "the kernel refuses (ask for a newer one)"
 
     monkeypatch.setattr(
-        supported, "_means", lambda *_: {Capability.CLOCK: Means("magic", obstacle)}
+        supported,
+        "_mechanisms",
+        lambda *_: {Capability.CLOCK: Mechanism("magic", unsupported_reason)},
     )
     catalogue = catalogue_of(Store())
     catalogue.forms("kill", THREE)
@@ -194,26 +196,31 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
-    assert "clock:skew" in catalogue.left_out(THREE)["the kernel refuses (ask for a newer one)"]
+    assert (
+        "clock:skew" in catalogue.excluded_kinds(THREE)["the kernel refuses (ask for a newer one)"]
+    )
 
 
 def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(supported, "SUPERVISOR", Means("magic", lambda: "no magic here"))
+    monkeypatch.setattr(supported, "SUPERVISOR", Mechanism("magic", lambda: "no magic here"))
     with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
         faults(system(command=method), "disk")
-    assert catalogue_of(system(command=method)).missing("kill:all", THREE) == [
+    assert catalogue_of(system(command=method)).describe_missing("kill:all", THREE) == [
         "power: no magic here"
     ]
 
 
 def test_a_run_says_what_its_kinds_leave_out() -> None:
     options = RunOptions(seed=1, system="etcd", faults=("all", "power"))
-    lines = left_out(options, load_catalogue(options))
+    lines = describe_omitted_faults(options, load_catalogue(options))
     assert all(line.startswith("--faults all leaves out ") for line in lines)
     assert any("damage: only on request" in line for line in lines)
     assert not any("power" in line for line in lines)
     assert (
-        left_out(RunOptions(seed=1, system="etcd", faults=("kill",)), load_catalogue(options)) == []
+        describe_omitted_faults(
+            RunOptions(seed=1, system="etcd", faults=("kill",)), load_catalogue(options)
+        )
+        == []
     )
 
 
@@ -231,10 +238,10 @@ def test_all_damages_only_a_system_that_tolerates_it() -> None:
     }
     assert faults(frail, "damage") == five
     assert five.isdisjoint(faults(frail, "disk"))
-    assert "damage" not in catalogue_of(frail).routine()
-    left_out = catalogue_of(frail).left_out(THREE)
+    assert "damage" not in catalogue_of(frail).default_kinds()
+    left_out = catalogue_of(frail).excluded_kinds(THREE)
     assert left_out["only on request, or with Files(tolerates_damage=...)"] == ["damage"]
-    assert "damage" in catalogue_of(sturdy).routine()
+    assert "damage" in catalogue_of(sturdy).default_kinds()
 
 
 def test_damage_keeps_to_the_variants_that_a_system_tolerates() -> None:

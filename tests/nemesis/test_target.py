@@ -18,7 +18,7 @@ from hearsay.nemesis.target import (
     Named,
     Puller,
     Relay,
-    Resolved,
+    ResolvedTarget,
     Target,
     describe_target,
     resolve,
@@ -45,7 +45,7 @@ def test_every_role_finds_nodes_and_the_seed_decides_which(
 
 
 def test_leader_is_the_one_known() -> None:
-    assert resolve(Leader(), (N0, N1, N2), N2, random.Random(0)) == Resolved((N2,), "leader")
+    assert resolve(Leader(), (N0, N1, N2), N2, random.Random(0)) == ResolvedTarget((N2,), "leader")
 
 
 def test_an_unknown_leader_is_replaced_and_the_note_says_so() -> None:
@@ -60,7 +60,7 @@ def test_a_follower_is_never_the_leader() -> None:
 
 
 def test_the_follower_of_a_single_node_is_that_node() -> None:
-    assert resolve(Follower(), (N0,), N0, random.Random(0)) == Resolved(
+    assert resolve(Follower(), (N0,), N0, random.Random(0)) == ResolvedTarget(
         (N0,), "chose the leader, because there is no follower"
     )
 

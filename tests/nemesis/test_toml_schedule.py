@@ -9,7 +9,7 @@ from hearsay.nemesis.faults.network import Isolate, OneWay, SlowLinks
 from hearsay.nemesis.faults.operator import TransferLeadership
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.nemesis.toml_schedule import read, write
 from tests.fake_system import node_names
@@ -55,8 +55,8 @@ dest = "all"
 """
 
 
-def timed(at_ms: int, lasts_ms: int, fault: object) -> Timed:
-    return Timed(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=fault)  # type: ignore[arg-type]
+def timed(at_ms: int, lasts_ms: int, fault: object) -> TimedFault:
+    return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=fault)  # type: ignore[arg-type]
 
 
 def test_a_schedule_written_by_hand_is_read_in_the_order_of_time() -> None:

@@ -11,19 +11,26 @@ import pytest
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import STOCK, Catalogue
-from hearsay.nemesis.errors import MalformedSchedule, NobodyToHit
+from hearsay.nemesis.errors import MalformedSchedule, NoTarget
 from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.faults.base import Scene
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.base import ClusterView
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.plan import plan
-from hearsay.nemesis.schedule import Timed, check_fits
-from hearsay.nemesis.target import Named, There
-from hearsay.nemesis.trigger import ChangesFile, Leads, LogsLine, Occurrence, Restarts, Succession
+from hearsay.nemesis.schedule import TimedFault, check_against_cluster
+from hearsay.nemesis.target import Named, TriggerNode
+from hearsay.nemesis.trigger import (
+    BecomesLeader,
+    ChangesFile,
+    LeaderTracker,
+    LogsLine,
+    Restarts,
+    TriggerEvent,
+)
 
 N0, N1, N2 = NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
-LIVE = Catalogue(unseen={})
+LIVE = Catalogue(unsupported_triggers={})
 KILL = '[[fault]]\nkind = "kill"\ntarget = "there"\n'
 
 
@@ -68,29 +75,32 @@ def test_bad_trigger_is_refused_with_line_and_field(when: str, error: str) -> No
     [("epoch", 3), ("./*", 1), ("a/*", 1), ("a/**/epoch", 2), ("a/**", 2), ("*", 3), ("epo", 0)],
 )
 def test_glob_with_a_slash_starts_at_the_directory_of_the_node(glob: str, matched: int) -> None:
-    events = (Occurrence(ChangesFile, N0, path) for path in ("epoch", "a/epoch", "a/b/epoch"))
+    events = (TriggerEvent(ChangesFile, N0, path) for path in ("epoch", "a/epoch", "a/b/epoch"))
     assert sum(ChangesFile(glob).matches(event, 0) for event in events) == matched
 
 
 def test_leader_is_new_if_it_is_another_or_has_restarted() -> None:
-    succession = Succession()
+    succession = LeaderTracker()
     assert [succession.is_new(node) for node in (N0, N0, N1, N1)] == [False, False, True, False]
-    succession.restarted(N0)
+    succession.record_restart(N0)
     assert not succession.is_new(N1)
-    succession.restarted(N1)
+    succession.record_restart(N1)
     assert succession.is_new(N1)
 
 
 def test_starting_node_can_be_hit_but_makes_no_majority() -> None:
-    outage, scene = Outage.of((), starting=[N0]), Scene(NODES, None, random.Random(0), there=N0)
-    assert outage.choose(Kill(There()), scene).nodes == (N0,)
-    with pytest.raises(NobodyToHit, match="no majority"):
-        outage.choose(Kill(There()), replace(scene, there=N1))
+    outage, view = (
+        Outage.of((), starting=[N0]),
+        ClusterView(NODES, None, random.Random(0), trigger_node=N0),
+    )
+    assert outage.choose(Kill(TriggerNode()), view).nodes == (N0,)
+    with pytest.raises(NoTarget, match="no majority"):
+        outage.choose(Kill(TriggerNode()), replace(view, trigger_node=N1))
 
 
 @pytest.mark.parametrize(
     ("catalogue", "events"),
-    [(LIVE, {LogsLine, ChangesFile, Leads, Restarts}), (STOCK, {Leads, Restarts})],
+    [(LIVE, {LogsLine, ChangesFile, BecomesLeader, Restarts}), (STOCK, {BecomesLeader, Restarts})],
 )
 def test_drawn_faults_wait_for_visible_events_and_never_overlap(
     catalogue: Catalogue, events: set[type]
@@ -100,7 +110,7 @@ def test_drawn_faults_wait_for_visible_events_and_never_overlap(
         until = Nanos((1 + 2 * seed) * SECOND)
         kinds = ("kill", "partition")
         made = plan(random.Random(seed), kinds, NODES, until, at_events=True, catalogue=catalogue)
-        check_fits(made, NODES)
+        check_against_cluster(made, NODES)
         assert all(one.end_ns <= other.at_ns <= until for one, other in pairwise(made.steps))
         assert all(step.when is not None and step.when.within_ns for step in made.steps[1::2])
         drawn |= {type(step.when) for step in made.steps[1::2]}
@@ -117,9 +127,9 @@ def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
     for seed in range(20):
         until = Nanos((20 + seed) * SECOND)
         made = plan(random.Random(seed), kinds, NODES, until, at_events=True, catalogue=LIVE)
-        check_fits(made, NODES)
+        check_against_cluster(made, NODES)
         assert made.steps[-1].at_ns <= until
-        steps = [step for step in made.steps[:-1] if not isinstance(step.fault, LosePower)]
+        steps = [step for step in made.steps[:-1] if not isinstance(step.fault, PowerLoss)]
         waits |= {step.when is not None for step in steps if isinstance(step.fault, Kill)}
         if "kill:rolling" in kinds:
             hit = [getattr(step.fault, "target", None) for step in steps]
@@ -133,7 +143,7 @@ def test_a_series_keeps_all_its_steps_also_when_an_event_sets_it_off(
     assert waits == {False, True}
 
 
-def begins(step: Timed) -> int:
+def begins(step: TimedFault) -> int:
     """Return when a step begins if its event comes at once."""
     return step.at_ns + (0 if step.when is None else step.when.after_ns)
 

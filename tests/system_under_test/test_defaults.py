@@ -11,15 +11,15 @@ from typer.main import get_command
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
 from hearsay.planning.defaults import command_for, with_defaults
-from hearsay.planning.faults import left_out
+from hearsay.planning.faults import describe_omitted_faults
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.planning.system_file import load_catalogue, system_for
 from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 
 
 def options_of(**typed: Any) -> RunOptions:
-    given = read_options(with_defaults({"system": "maelstrom", "seed": 1, **typed}))
+    given = parse_options(with_defaults({"system": "maelstrom", "seed": 1, **typed}))
     return resolve(live_options(given.pop("seed"), given)).options
 
 
@@ -35,7 +35,7 @@ def test_a_system_states_its_default_faults_and_time_out(nodes: int) -> None:
 def test_only_a_single_maelstrom_node_may_be_partitioned_in_vain() -> None:
     options = options_of(nodes=1, faults="partition")
     assert len(resolve(options).schedule.steps) == 1  # The final healing.
-    assert "does nothing" in left_out(options, load_catalogue(options))[0]
+    assert "does nothing" in describe_omitted_faults(options, load_catalogue(options))[0]
     assert len(resolve(options_of(nodes=2, faults="partition")).schedule.steps) > 1
     with pytest.raises(BadInput, match="needs at least 2 nodes"):
         options_of(system="etcd", nodes=1, faults="partition")

@@ -23,12 +23,12 @@ from hearsay import (
     System,
 )
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import name_of
+from hearsay.base.loading import register_object
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from hearsay.runs.user_objects import UserObjects
 
 
@@ -48,7 +48,7 @@ def system(**members: Any) -> System:
 
 
 def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
-    name = name_of(made, System, "system")
+    name = register_object(made, System, "system")
     assert name is not None
     run_options = RunOptions(seed=1, system=name, faults=faults, **options)
     return resolve(run_options, objects=UserObjects(system=made)).options
@@ -118,8 +118,8 @@ class Unreplicated(Base):
 
 
 def test_a_method_of_an_optional_base_is_refused_without_it() -> None:
-    said = r"Unreplicated.status \(.*test_definition.py:\d+\) .* inherit from hearsay.Replicated"
-    with pytest.raises(BadInput, match=said):
+    message = r"Unreplicated.status \(.*test_definition.py:\d+\) .* inherit from hearsay.Replicated"
+    with pytest.raises(BadInput, match=message):
         prepared(Unreplicated())
 
 
@@ -242,6 +242,6 @@ def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
 def test_a_system_gives_the_defaults_of_its_runs(
     typed: dict[str, Any], workload: str, nodes: int
 ) -> None:
-    options = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    options = live_options(1, parse_options(with_defaults({"system": "mariadb", **typed})))
     assert (options.workload, options.nodes) == (workload, nodes)
     assert f"--workload {workload} --system {options.system} --nodes {nodes}" in options.command()

@@ -14,7 +14,7 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.nemesis.catalogue import STOCK
-from hearsay.planning.driver_setup import driver_of
+from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunStore
@@ -167,7 +167,7 @@ def test_whatever_a_client_does_the_run_ends_without_a_verdict_of_valid(
 
 def test_a_client_waits_as_long_as_the_option_says() -> None:
     options = RunOptions(seed=1, system="store.py", operation_timeout_ms=1000)
-    driver = driver_of(options, workload_of(options), plan_faults(options, STOCK))
+    driver = make_driver(options, workload_of(options), plan_faults(options, STOCK))
     driver.start(Nanos(0))
     second = Nanos(1_000_000_000)
     began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, WriteEvent)]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.clocks.deadlines import Deadlines
+from hearsay.nemesis.clocks.deadlines import DeadlineHandler
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from tests.supervised import require_supervisor
 from tests.witness.audit import audit
 
@@ -29,7 +29,11 @@ def test_a_sabotaged_harness_violates_the_laws(
 ) -> None:
     require_supervisor()
     if is_sabotaged:
-        for part, method in ((Gate, "impose"), (FaultyDisk, "handle"), (Deadlines, "handle")):
+        for part, method in (
+            (LinkState, "impose"),
+            (FaultyDisk, "handle"),
+            (DeadlineHandler, "handle"),
+        ):
             monkeypatch.setattr(part, method, lambda *_: None)
     table = '[[fault]]\nat = "1 s"\nlasts = "4 s"\ntarget = ["n{}"]\nkind = {}\n'
     tables = (table.format(index % 3, kind) for index, kind in enumerate(FAULTS.values()))

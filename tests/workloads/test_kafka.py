@@ -19,7 +19,7 @@ from hearsay.histories.call import (
     Commit,
     Indeterminate,
     ListCommitted,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -62,7 +62,7 @@ class Broker:
         values = tuple(value for step in call.micro for value in self.apply(step, number))
         return Nanos(10 + number % 7), Ok(*values) if number % 50 else Indeterminate("lost")
 
-    def apply(self, step: Micro, number: int) -> tuple[Value, ...]:
+    def apply(self, step: MicroOp, number: int) -> tuple[Value, ...]:
         match step:
             case Send(key=log, element=element):
                 self.logs[log].append((number, element))

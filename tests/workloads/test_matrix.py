@@ -18,17 +18,17 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.judging.judge import judge
-from hearsay.lab.own_faults import SIMULATED
-from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
+from hearsay.judging.judge import run_checker
+from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.simulated.run import CORRECT, Plan, SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import check_options
-from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.parsing import validate_options
+from hearsay.runs.verdict_file import exit_code_of
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run
@@ -111,12 +111,14 @@ def plan_of(
         bug=bug,
         workload_options=options or {},
     )
-    check_options(run_options)
-    schedule = plan_faults(run_options, SIMULATED, leader_first=False)
-    return Plan(options=run_options, schedule=schedule, world=WorldOptions(nodes=run_options.nodes))
+    validate_options(run_options)
+    schedule = plan_faults(run_options, SIMULATED_FAULTS, leader_first=False)
+    return Plan(
+        options=run_options, schedule=schedule, simulation=ClusterOptions(nodes=run_options.nodes)
+    )
 
 
-KINDS: Final = (*SIMULATED.routine(), *variants_of("calls"))
+KINDS: Final = (*SIMULATED_FAULTS.default_kinds(), *variants_of("calls"))
 PAIRS: Final = [
     pytest.param(
         workload, kind, marks=[pytest.mark.deep] if place % len(WORKLOADS) != number else []
@@ -145,14 +147,14 @@ def test_a_correct_cluster_passes_whatever_is_asked_of_it_and_goes_wrong(
         assert isinstance(verdict, Valid) or (may_lack and nothing), (name, verdict)
 
 
-def found_by_workload(simulated: Simulated) -> set[str]:
+def found_by_workload(simulated: SimulationResult) -> set[str]:
     """Return the kinds of anomalies that the workload's own checkers report.
 
     The checkers that all runs share, such as those of traces and of liveness, are not run.
     """
     history = simulated.history()
     verdicts = [
-        judge(checker, history, Budget())
+        run_checker(checker, history, Budget())
         for checker in all_checkers(workload_of(simulated.plan.options))
     ]
     invalid = [verdict for verdict in verdicts if isinstance(verdict, Invalid)]
@@ -182,7 +184,7 @@ def bugs_found_by(workload: str) -> str:
     return ", ".join(f"{bug} ({' and '.join(sorted(seen))})" for bug, seen in found.items())
 
 
-def judged_alike(store: Path, simulated: Simulated) -> Verdict:
+def judged_alike(store: Path, simulated: SimulationResult) -> Verdict:
     """Return a run's verdict, ignoring the checkers that need traces.
 
     Assert that checking its journal as a file gives that verdict, with and without ``--workload``.
@@ -192,11 +194,11 @@ def judged_alike(store: Path, simulated: Simulated) -> Verdict:
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
     for named in (None, plan.options.workload):
         code = check(run.journal, workload=named).exit_code
-        assert code == of_verdict(verdict), (named, verdicts)
+        assert code == exit_code_of(verdict), (named, verdicts)
     return verdict
 
 
-def failing_run(workload: str) -> Simulated | None:
+def failing_run(workload: str) -> SimulationResult | None:
     """Return the first run in which ``workload`` catches its mutant, or None if no run does."""
     control = CONTROLS[workload]
     plans = (

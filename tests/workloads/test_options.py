@@ -14,10 +14,17 @@ from hearsay.histories.call import Call, CompareAndSet, Increment, Ok, Read, Txn
 from hearsay.lab.cluster.client_policy import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, settings, workload
+from hearsay.workloads.catalogue import (
+    WORKLOADS,
+    clients,
+    describe_workload,
+    options,
+    settings,
+    workload,
+)
 from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
-from hearsay.workloads.keyed import KeyDistribution, pick
+from hearsay.workloads.keyed import KeyDistribution, choose_index
 from hearsay.workloads.options import Option, Setting
 from tests.workloads.generators.simulation import SimulatedCall, simulate
 
@@ -42,8 +49,8 @@ def test_counters_also_go_down_if_they_are_told_to() -> None:
 
 def extremes(option: Option) -> tuple[Setting, ...]:
     """Return all choices of an enum option, or the lowest and a high value of a numeric one."""
-    if option.words:
-        return option.words
+    if option.choices:
+        return option.choices
     assert option.bounds is not None
     least, most = option.bounds
     return least, min(most, least + 1000)
@@ -111,9 +118,9 @@ def test_a_stored_setting_that_the_workload_does_not_have_is_refused() -> None:
 
 
 def test_clients_repeat_nothing_and_stay_where_they_are_unless_told() -> None:
-    assert policy_of(clients({})) == ClientPolicy(retries=Retries.NONE, roams=False)
+    assert policy_of(clients({})) == ClientPolicy(retries=Retries.NONE, round_robin=False)
     chosen = clients({"retries": "exactly-once", "clients": "roaming", "reads-percent": 3})
-    assert policy_of(chosen) == ClientPolicy(retries=Retries.EXACTLY_ONCE, roams=True)
+    assert policy_of(chosen) == ClientPolicy(retries=Retries.EXACTLY_ONCE, round_robin=True)
 
 
 @pytest.mark.parametrize("percent", [0, 10, 90, 100])
@@ -126,14 +133,14 @@ def test_the_share_of_reads_is_the_one_asked_for(percent: int) -> None:
 @given(count=st.integers(1, 50), number=st.integers(0, 2**32 - 1))
 @pytest.mark.parametrize("distribution", KeyDistribution)
 def test_a_key_in_use_is_picked(distribution: KeyDistribution, count: int, number: int) -> None:
-    assert 0 <= pick(distribution, count, number) < count
+    assert 0 <= choose_index(distribution, count, number) < count
 
 
 def test_calls_are_spread_over_keys_as_the_distribution_says() -> None:
     rng = random.Random(5)
     numbers = [rng.getrandbits(32) for _ in range(20_000)]
     shares = {
-        distribution: Counter(pick(distribution, 4, number) for number in numbers)
+        distribution: Counter(choose_index(distribution, 4, number) for number in numbers)
         for distribution in KeyDistribution
     }
     for at in range(4):
@@ -161,7 +168,7 @@ def test_values_of_a_cas_register_are_few_and_distributed_as_told() -> None:
 
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_every_workload_says_what_it_finds_and_what_it_misses(name: str) -> None:
-    text = about(name)
+    text = describe_workload(name)
     summary, blank, *rest = text.strip().splitlines()
     assert len(summary) <= 100
     assert summary.endswith(".")

@@ -16,18 +16,18 @@ from hearsay.driver.effects import OpenClient
 from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId, replace_fields
-from hearsay.histories.pairing import pair
-from hearsay.judging.judge import judge
-from hearsay.planning.driver_setup import driver_of
+from hearsay.histories.pairing import pair_events
+from hearsay.judging.judge import run_checker
+from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from hearsay.runs.workload_file import workload_of
 from tests.hearsay.virtual_run import Run
 
 
 def options_of(workload: str, **typed: object) -> RunOptions:
-    return RunOptions(seed=1, **read_options({"workload": workload, "faults": "none", **typed}))
+    return RunOptions(seed=1, **parse_options({"workload": workload, "faults": "none", **typed}))
 
 
 def run_of(options: RunOptions, *, refuses: bool = False) -> Run:
@@ -37,7 +37,7 @@ def run_of(options: RunOptions, *, refuses: bool = False) -> Run:
         del process
         yield MS, Failed("no") if refuses else Ok(*((now,) if isinstance(call, Read) else ()))
 
-    return Run(driver_of(options, workload_of(options), resolve(options).schedule), client).run()
+    return Run(make_driver(options, workload_of(options), resolve(options).schedule), client).run()
 
 
 @pytest.mark.parametrize("concurrency", [1, 3, 5, 12])
@@ -47,8 +47,8 @@ def test_each_node_answers_once_after_ten_seconds_without_a_call(
 ) -> None:
     options = options_of("g-counter", nodes=5, concurrency=concurrency, time=0.2)
     run = run_of(options, refuses=refuses)
-    contacts = {e.process: e.contact for _, e in run.effects if isinstance(e, OpenClient)}
-    late = [op for op in pair(run.events) if op.invoked > 300 * MS]
+    contacts = {e.process: e.node_index for _, e in run.effects if isinstance(e, OpenClient)}
+    late = [op for op in pair_events(run.events) if op.invoked > 300 * MS]
     assert min(op.invoked for op in late) >= 10.2 * SECOND
     assert Counter(contacts[op.process] for op in late) == dict.fromkeys(range(5), reads)
 
@@ -67,7 +67,7 @@ def judged(workload: str, *lines: str) -> Verdict:
     ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
     history = replace(parsed, ops=ops, last_reads_from=Nanos(100))
     checkers = [each for each in resolve(options_of(workload)).checkers if each.name != "vacuity"]
-    return combine(judge(each, history, Budget()) for each in checkers)
+    return combine(run_checker(each, history, Budget()) for each in checkers)
 
 
 def kinds(verdict: Verdict) -> list[str]:

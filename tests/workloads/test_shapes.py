@@ -8,7 +8,7 @@ import pytest
 
 from hearsay import Call, Dequeue, Poll, Put, Read, Shape, Txn, Write, freeze
 from hearsay.histories.call import Ok
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import has_shape, shapes_of
@@ -21,7 +21,7 @@ READ = Read("x")
 def test_correct_answers_have_the_declared_shapes(workload: str) -> None:
     options = RunOptions(seed=1, workload=workload, faults=(), time_s=1, concurrency=3)
     history, shapes = (
-        pair(run_in_memory(options, Manners())),
+        pair_events(run_in_memory(options, Manners())),
         shapes_of(WORKLOADS[workload].answers),
     )
     assert {type(op.call) for op in history} == set(shapes)

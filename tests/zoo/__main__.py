@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
-from hearsay.cli.command_classes import use_our_commands
+from hearsay.cli.command_classes import install_command_classes
 from hearsay.cli.help import OUTPUT
 from hearsay.cli.main import main
-from hearsay.cli.options import EPILOG, STORE, JobsOption, StoreOption, duration_option
+from hearsay.cli.options import DEFAULT_STORE, EPILOG, JobsOption, StoreOption, duration_option
 from hearsay.lab.cli.commands import ExploreOption
 from tests.zoo.command import ZooOptions, run_zoo
 
@@ -64,7 +64,7 @@ def zoo(
         bool,
         typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
     ] = False,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Measure how fast each known bug is found.
 
@@ -86,7 +86,7 @@ def zoo(
     raise typer.Exit(run_zoo(chosen, store))
 
 
-use_our_commands(app)
+install_command_classes(app)
 
 if __name__ == "__main__":
     main(app)

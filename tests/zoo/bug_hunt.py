@@ -12,10 +12,10 @@ from statistics import median
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import Explorer, as_drawn, plan_of
+from hearsay.lab.exploration.explorers import Explorer, plan_for_mutant, unchanged
 from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
 from hearsay.lab.simulated.run import Plan, simulate
-from hearsay.runs.verdict_file import anomalies
+from hearsay.runs.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 CORRECT: Final = "correct"
@@ -118,7 +118,7 @@ def hunt(
     spent: Callable[[], float],
     judging: Callable[[], Budget],
     *,
-    explorer: Explorer = as_drawn,
+    explorer: Explorer = unchanged,
 ) -> Hunt:
     """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
 
@@ -134,8 +134,8 @@ def hunt(
     false_alarms = 0
     plan: Plan | None = None
     for seed in range(first, first + budget.runs_max):
-        simulated = simulate(explorer(plan_of(seed, mutant, guided=seed % 4 != 1)))
-        found = anomalies(simulated.verdicts(judging()))
+        simulated = simulate(explorer(plan_for_mutant(seed, mutant, guided=seed % 4 != 1)))
+        found = anomaly_labels(simulated.verdicts(judging()))
         virtual_ns += simulated.time
         runs += 1
         if found and mutant is not None and _accuses_correct(simulated.plan, judging()):
@@ -156,7 +156,7 @@ def hunt(
 
 
 def _accuses_correct(plan: Plan, judging: Budget) -> bool:
-    return bool(anomalies(simulate(plan, NO_MUTANT).verdicts(judging)))
+    return bool(anomaly_labels(simulate(plan, NO_MUTANT).verdicts(judging)))
 
 
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:

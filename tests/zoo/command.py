@@ -16,20 +16,20 @@ from rich.table import Table
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import writing
-from hearsay.base.operating_system import cores
-from hearsay.base.wall_clock import cpu_seconds, spent_after
+from hearsay.base.files import wrap_os_errors
+from hearsay.base.operating_system import cpu_count
+from hearsay.base.wall_clock import cpu_deadline_after, cpu_seconds
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
-from hearsay.lab.cli.shrink import judging
-from hearsay.lab.exploration.explorers import as_drawn, explorer_of
+from hearsay.lab.cli.shrink import trial_budget
+from hearsay.lab.exploration.explorers import explorer_of, unchanged
 from hearsay.lab.shrinking.regression import (
     read_regression,
     shrink_to_regression,
     write_regression,
 )
-from hearsay.runs.limits import not_a_bug
-from hearsay.runs.workers import spread
+from hearsay.runs.limits import unknown_bug_message
+from hearsay.runs.workers import imap_unordered
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
 from tests.directed.judging import judge_schedule
@@ -75,10 +75,10 @@ class ZooOptions:
         """Raise ``BadInput`` if an option is wrong or would have no effect."""
         for bug in self.bugs:
             if bug not in BUG_NAMES and bug != CORRECT:
-                raise BadInput(not_a_bug(bug, BUG_NAMES))
+                raise BadInput(unknown_bug_message(bug, BUG_NAMES))
             if bug in RUNTIME_CATALOGUE and not self.live:
                 raise BadInput(f"only live runs can have {bug}; add --live")
-        if explorer_of(self.explore) is not as_drawn and self.live:
+        if explorer_of(self.explore) is not unchanged and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
 
@@ -97,7 +97,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
             _write(chosen.json, live)
         return code
     items = [(bug, number) for bug in bugs for number in range(chosen.hunts)]
-    jobs = min(chosen.jobs or cores(), len(items))
+    jobs = min(chosen.jobs or cpu_count(), len(items))
     budget = HuntBudget(runs_max=chosen.runs, seconds_max=chosen.seconds)
     hunts = _spread(console, "hunting", partial(_hunt, budget, chosen.explore), items, jobs)
     rows = rows_of(hunts)
@@ -130,7 +130,7 @@ def _spread(
     jobs: int,
 ) -> list[Result]:
     """Apply ``work`` to the items in parallel, with a progress bar; results are in any order."""
-    results = spread(work, items, jobs)
+    results = imap_unordered(work, items, jobs)
     # Asking for the first result forks the workers. Do that before the progress bar starts its
     # thread, since a fork is unsafe if there are threads.
     made = [result for _, result in islice(results, 1)]
@@ -147,7 +147,7 @@ def _spread(
 
 def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     bug, number = item
-    return hunt(bug, number, budget, cpu_seconds, judging, explorer=explorer_of(explore))
+    return hunt(bug, number, budget, cpu_seconds, trial_budget, explorer=explorer_of(explore))
 
 
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
@@ -161,7 +161,9 @@ def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     steps = stored.steps if stored is not None and stored.fails() else None
     for one in row.hunts:
         if one.plan is not None and (steps is None or steps > STEPS_WANTED):
-            made = shrink_to_regression(one.plan, judging, spent_after(chosen.shrink_seconds))
+            made = shrink_to_regression(
+                one.plan, trial_budget, cpu_deadline_after(chosen.shrink_seconds)
+            )
             if made is not None and (steps is None or made.steps < steps):
                 write_regression(path, made)
                 steps = made.steps
@@ -217,7 +219,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
 
 def _write(path: Path, plain: Sequence[object]) -> None:
     text = msgspec.json.format(msgspec.json.encode(plain), indent=1)
-    with writing(path):
+    with wrap_os_errors(path):
         path.write_bytes(text + b"\n")
 
 

@@ -14,7 +14,7 @@ from hearsay.histories.quantities import format_count
 from hearsay.library.run import make_run
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
-from hearsay.runs.verdict_file import anomalies
+from hearsay.runs.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 from tests.zoo.bug_hunt import CORRECT
@@ -69,7 +69,7 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
             options = options_for_runtime_bug(bug, number - 1, RUN_SECONDS)
         else:
             options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
-        if found := anomalies(make_run(RunStore(store), resolve(options)).verdicts):
+        if found := anomaly_labels(make_run(RunStore(store), resolve(options)).verdicts):
             return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)
 

@@ -9,10 +9,10 @@ from msgspec import structs
 
 from hearsay.lab.exploration.guided_swarm import (
     FAULTS_FOR,
+    LOW_RATE_HZ,
     OPTIONS_FOR,
-    OVERLAPPING,
-    QUIET_HZ,
-    SHOWN_BY,
+    OVERLAPPING_FAULTS_MAX,
+    WORKLOADS_FOR,
 )
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -20,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
-    Need.PEACE: "needs checks of time limits, and the timing of live runs is too noisy for that",
+    Need.FAULT_FREE_PERIOD: "needs checks of time limits, and the timing of live runs is too noisy for that",
     Need.DELAY: "needs messages delayed for a whole election",
     Need.STRAGGLING: "needs messages delayed for several elections",
     Need.COMPACTION: "needs more frequent snapshots than live nodes take",
@@ -49,13 +49,13 @@ def options_of_live_run(mutant: Mutant | None, seed: int, time_s: float) -> RunO
     if mutant is None:
         return RunOptions(seed=seed, time_s=time_s)
     kinds = {kind for need in mutant.needs for kind in FAULTS_FOR.get(need, ())}
-    workloads = [names[0] for need, names in SHOWN_BY.items() if need in mutant.needs]
+    workloads = [names[0] for need, names in WORKLOADS_FOR.items() if need in mutant.needs]
     options = RunOptions(
         seed=seed,
         workload=workloads[0] if workloads else "register",
         nodes=mutant.nodes_min,
         faults=tuple(sorted(kinds)),
-        at_once=OVERLAPPING if Need.OVERLAP in mutant.needs else None,
+        at_once=OVERLAPPING_FAULTS_MAX if Need.OVERLAPPING_FAULTS in mutant.needs else None,
         time_s=time_s,
         concurrency=10,
         bug=mutant.name,
@@ -68,7 +68,9 @@ def options_of_live_run(mutant: Mutant | None, seed: int, time_s: float) -> RunO
             for name, value in OPTIONS_FOR.get(need, {}).items()
         },
     )
-    return structs.replace(options, rate_hz=QUIET_HZ) if Need.QUIET in mutant.needs else options
+    return (
+        structs.replace(options, rate_hz=LOW_RATE_HZ) if Need.LOW_LOAD in mutant.needs else options
+    )
 
 
 def options_for_runtime_bug(bug: str, seed: int, time_s: float) -> RunOptions:

@@ -131,7 +131,8 @@ def zoo_page() -> str:
     """Return docs/zoo.md as Markdown."""
     random = sum(mutant.random for mutant in CATALOGUE.values())
     rows = (
-        f"| `{name}` | {why} | {EXPLORED.get(name, 'not found')} |" for name, why in MISSED.items()
+        f"| `{name}` | {reason} | {EXPLORED.get(name, 'not found')} |"
+        for name, reason in MISSED.items()
     )
     runtime = (
         f"| `{name}` | {mutant.summary} | `{mutant.arguments}` |"

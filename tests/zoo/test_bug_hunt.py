@@ -6,8 +6,8 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid
-from hearsay.lab.exploration.explorers import plan_of
-from hearsay.runs.verdict_file import anomalies
+from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.runs.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.zoo.bug_hunt import (
     CORRECT,
@@ -51,7 +51,7 @@ def test_a_hunt_ends_when_its_seconds_are_spent() -> None:
 
 
 def test_a_guided_run_has_the_faults_that_the_bug_needs() -> None:
-    plan = plan_of(3, CATALOGUE["skips-sync"], guided=True)
+    plan = plan_for_mutant(3, CATALOGUE["skips-sync"], guided=True)
     assert "power" in plan.options.faults
     assert plan.options.bug == "skips-sync"
 
@@ -77,5 +77,7 @@ def test_earliest_visible_failure_is_named_first() -> None:
     lost = Anomaly(kind="lost", source="s", evidence=(1,), explanation="e", at=9)
     dead = Anomaly(kind="dead", source="s", evidence=(), explanation="e", at=4)
     valid = Valid(Observations(used=1, what="reads"))
-    found = anomalies({"clients": Invalid((lost, lost)), "nodes": Invalid((dead,)), "x": valid})
+    found = anomaly_labels(
+        {"clients": Invalid((lost, lost)), "nodes": Invalid((dead,)), "x": valid}
+    )
     assert found == ("nodes: dead", "clients: lost")

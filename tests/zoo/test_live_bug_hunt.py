@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.exploration.guided_swarm import OVERLAPPING, QUIET_HZ
+from hearsay.lab.exploration.guided_swarm import LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from hearsay.planning.resolve import resolve
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
@@ -32,7 +32,7 @@ def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> Non
     options = options_of_live_run(CATALOGUE["read-skew"], 1, 10.0)
     assert (options.faults, options.workload) == ((), "append")
     options = options_of_live_run(CATALOGUE["vote-in-two-steps"], 1, 10.0)
-    assert (options.at_once, options.rate_hz) == (OVERLAPPING, QUIET_HZ)
+    assert (options.at_once, options.rate_hz) == (OVERLAPPING_FAULTS_MAX, LOW_RATE_HZ)
 
 
 @pytest.mark.parametrize("bug", RUNTIME_CATALOGUE)

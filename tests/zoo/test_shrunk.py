@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.lab.shrinking.regression import encode, read_regression
-from hearsay.lab.shrinking.shrink import story_of
+from hearsay.lab.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
 from tests.sampling import deep_after
 from tests.zoo.command import SHRUNK
@@ -28,13 +28,13 @@ def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
 
 @pytest.mark.parametrize("path", deep_after(5, FILES), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
-    assert not read_regression(path).accuses_correct_nodes()
+    assert not read_regression(path).fails_on_correct_nodes()
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
 def test_a_shrunk_run_is_told_as_it_goes(path: Path, tmp_path: Path, golden: GoldenFiles) -> None:
     regression = read_regression(path)
-    retold = replace(regression, story=story_of(regression.plan))
+    retold = replace(regression, story=describe_steps(regression.plan))
     if retold != regression:
         golden.check(path, encode(retold).decode())
     again = tmp_path / path.name

@@ -23,7 +23,7 @@ from msgspec import Struct
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.workloads.generators.rng import Draws, draw
+from hearsay.workloads.generators.rng import RngState, next_random
 
 BACKLOG_INTERVALS_MAX: Final = 10
 
@@ -200,7 +200,7 @@ class Stagger(Struct, frozen=True):
     """
 
     interval: Nanos
-    draws: Draws
+    draws: RngState
     inner: Generator
     due: Nanos | None = None
     burst: int = 1
@@ -212,7 +212,7 @@ class Stagger(Struct, frozen=True):
         step, inner = self.inner.next(context)
         if not isinstance(step, Invoke):
             return step, Stagger(self.interval, self.draws, inner, due, self.burst)
-        number, draws = draw(self.draws)
+        number, draws = next_random(self.draws)
         number, is_within_burst = divmod(number, self.burst)
         gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
         backlog_start = context.now - BACKLOG_INTERVALS_MAX * self.interval
@@ -233,22 +233,22 @@ class Mix:
     """
 
     inners: tuple[Generator, ...]
-    draws: Draws
+    draws: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         inners, draws = self.inners, self.draws
         while inners:
-            number, following = draw(draws)
+            number, next_state = next_random(draws)
             at = number % len(inners)
             step, inner = inners[at].next(context)
             match step:
                 case Invoke():
-                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), following)
+                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), next_state)
                 case Pending():
                     return step, Mix((*inners[:at], inner, *inners[at + 1 :]), draws)
                 case Exhausted():
                     inners = inners[:at] + inners[at + 1 :]
-                    draws = following
+                    draws = next_state
                 case _:
                     assert_never(step)
         return EXHAUSTED, Mix((), draws)

@@ -99,10 +99,10 @@ class Reserve:
     def next(self, context: Context) -> tuple[Step, Generator]:
         ranges = self._ranges(context.concurrency)
         inners = [inner for _, inner in self.parts] + [self.rest]
-        until, left = FOREVER, False
+        until, is_pending = FOREVER, False
         for at, (first, count) in enumerate(ranges):
             free = tuple(
-                _inward(process, context.concurrency, first, count)
+                _to_local_process(process, context.concurrency, first, count)
                 for process in context.free
                 if first <= process % context.concurrency < first + count
             )
@@ -111,16 +111,18 @@ class Reserve:
             step, inners[at] = inners[at].next(Context(context.now, free, count))
             match step:
                 case Invoke(process=process, call=call):
-                    outside = _outward(process, context.concurrency, first, count)
-                    return Invoke(outside, call), self._with(inners, context.concurrency)
+                    global_process = _to_global_process(process, context.concurrency, first, count)
+                    return Invoke(global_process, call), self._with(inners, context.concurrency)
                 case Pending(until=time):
                     until = min(until, time)
-                    left = True
+                    is_pending = True
                 case Exhausted():
                     pass
                 case _:
                     assert_never(step)
-        return (Pending(until) if left else EXHAUSTED), self._with(inners, context.concurrency)
+        return (Pending(until) if is_pending else EXHAUSTED), self._with(
+            inners, context.concurrency
+        )
 
     def update(self, completion: Completion) -> Generator:
         if self.workers is None:  # It is mixed with another generator, which made this call.
@@ -128,7 +130,7 @@ class Reserve:
         inners = [inner for _, inner in self.parts] + [self.rest]
         for at, (first, count) in enumerate(self._ranges(self.workers)):
             if first <= completion.process % self.workers < first + count:
-                process = _inward(completion.process, self.workers, first, count)
+                process = _to_local_process(completion.process, self.workers, first, count)
                 inners[at] = inners[at].update(
                     Completion(completion.time, process, completion.call, completion.outcome)
                 )
@@ -148,7 +150,7 @@ class Reserve:
         return Reserve(tuple(zip(counts, inners, strict=False)), inners[-1], workers)
 
 
-def _inward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
+def _to_local_process(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
     """Convert a process ID of the whole run to the ID that one part of a ``Reserve`` sees.
 
     That part has ``count`` of the run's workers, from worker ``first`` on, and numbers them from 0.
@@ -157,7 +159,7 @@ def _inward(process: ProcessId, workers: int, first: int, count: int) -> Process
     return ProcessId(generation * count + worker - first)
 
 
-def _outward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
+def _to_global_process(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
     """Convert a process ID within one part of a ``Reserve`` back to its ID in the whole run."""
     generation, worker = divmod(process, count)
     return ProcessId(generation * workers + worker + first)

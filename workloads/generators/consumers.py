@@ -9,7 +9,7 @@ from typing import Final
 from hearsay.histories.call import Commit, Failed, Indeterminate, ListCommitted, Ok, Poll, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.rng import Draws, draw
+from hearsay.workloads.generators.rng import RngState, next_random
 from hearsay.workloads.keyed import KeyedCalls
 
 POLLS_PER_ASSIGNMENT: Final = 8
@@ -95,7 +95,7 @@ class CommittingConsumers:
     """
 
     inner: KeyedCalls
-    draws: Draws
+    draws: RngState
     consumers: Mapping[int, _Consumer] = field(default_factory=dict)
 
     def next(self, context: Context) -> tuple[Step, Generator]:
@@ -116,7 +116,7 @@ class CommittingConsumers:
             case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
                 # It is never made, so it must not count as in flight.
                 inner = inner.update(Completion(context.now, process, poll, Failed("replaced")))
-                number, draws = draw(draws)
+                number, draws = next_random(draws)
                 step = Invoke(process, self._consume(consumer, log, number))
             case _:
                 pass

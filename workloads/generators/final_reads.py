@@ -25,15 +25,15 @@ from hearsay.workloads.generators.base import (
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
-from hearsay.workloads.generators.rng import Draws, draw
+from hearsay.workloads.generators.rng import RngState, next_random
 
-LATEST: Final = 10
+RECENT_KEYS: Final = 10
 """The number of most recently used keys that every worker reads, not just one at each node."""
 
-MISSES_MAX: Final = 10
+FAILURES_MAX: Final = 10
 """A worker gives up after this many unanswered reads in a row: its node does not serve reads."""
 
-PAUSE: Final = Nanos(500_000_000)
+RETRY_DELAY: Final = Nanos(500_000_000)
 """The nanoseconds before a read is repeated."""
 
 ROUNDS_MAX: Final = 20
@@ -62,19 +62,19 @@ def read_once(reads: Iterable[Call]) -> Generator:
 
     Reading again would let a stale node catch up, which is what a quiet period is to rule out.
     """
-    tries = (UntilOk(Limit(TRIES_MAX, Delay(PAUSE, Repeat(once(read))))) for read in reads)
+    tries = (UntilOk(Limit(TRIES_MAX, Delay(RETRY_DELAY, Repeat(once(read))))) for read in reads)
     return _AtEachNode(Phases(tuple(tries)))
 
 
 def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
-    """Return the items with all but the ``LATEST`` first ones shuffled.
+    """Return the items with all but the ``RECENT_KEYS`` first ones shuffled.
 
     Reads that run out of time then cover the whole run. The number of items is the seed.
     """
     items = list(latest_first)
-    draws = Draws(len(items))
-    for at in range(LATEST, len(items)):
-        number, draws = draw(draws)
+    draws = RngState(len(items))
+    for at in range(RECENT_KEYS, len(items)):
+        number, draws = next_random(draws)
         other = at + number % (len(items) - at)
         items[at], items[other] = items[other], items[at]
     return tuple(items)
@@ -101,38 +101,40 @@ class _Reader:
     Attributes:
         todo: The reads without an answer so far; the first is the current one.
         due: The earliest time for the next call.
-        rest: The poll that continues the current read, if that has delivered messages.
+        next_poll: The poll that continues the current read, if that has delivered messages.
         is_waiting: True while a call of this reader is in flight.
-        misses: The number of unanswered calls since the last answered one.
+        failures: The number of unanswered calls since the last answered one.
         answers: Each finished read, with what it showed.
     """
 
     todo: tuple[Call, ...]
     due: Nanos
-    rest: Call | None = None
+    next_poll: Call | None = None
     is_waiting: bool = False
-    misses: int = 0
+    failures: int = 0
     answers: tuple[tuple[Call, Hashable], ...] = ()
 
     def after(self, completion: Completion) -> _Reader:
         read, others, outcome = self.todo[0], self.todo[1:], completion.outcome
         if not isinstance(outcome, Ok):
-            misses = self.misses + 1
-            todo = (*others, read) if misses < MISSES_MAX else ()
+            failures = self.failures + 1
+            todo = (*others, read) if failures < FAILURES_MAX else ()
             return _Reader(
-                todo, Nanos(completion.time + PAUSE), misses=misses, answers=self.answers
+                todo, Nanos(completion.time + RETRY_DELAY), failures=failures, answers=self.answers
             )
         # The order within a collection is not compared: a set has none.
-        shown: Hashable = tuple(frozenset(v) if isinstance(v, tuple) else v for v in outcome.values)
+        observed: Hashable = tuple(
+            frozenset(v) if isinstance(v, tuple) else v for v in outcome.values
+        )
         match completion.call, outcome.values:
             case Txn(key, (Poll(log, int() as start),)), ((*_, int() as last, _),) if last >= start:
-                rest = Txn(key, (Poll(log, last + 1),))
-                return _Reader(self.todo, self.due, rest, answers=self.answers)
+                next_poll = Txn(key, (Poll(log, last + 1),))
+                return _Reader(self.todo, self.due, next_poll, answers=self.answers)
             case Txn(micro=(Poll(start=end),)), _:
-                shown = end
+                observed = end
             case _:
                 pass
-        return _Reader(others, self.due, answers=(*self.answers, (read, shown)))
+        return _Reader(others, self.due, answers=(*self.answers, (read, observed)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,17 +154,17 @@ class _Round:
         if not self.reads:
             return EXHAUSTED, self
         if not self.readers:
-            return replace(self, readers=self._shares(context)).next(context)
+            return replace(self, readers=self._assign_reads(context)).next(context)
         if not any(reader.todo for reader in self.readers):
-            due = Nanos(context.now + PAUSE)
-            return _Round(self._unsettled(), number=self.number + 1, due=due).next(context)
+            due = Nanos(context.now + RETRY_DELAY)
+            return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
         until = FOREVER
         for process in context.free:
             worker = process % context.concurrency
             reader = self.readers[worker]
             if reader.todo and reader.due <= context.now:
                 after = self._with(worker, replace(reader, is_waiting=True))
-                return Invoke(process, reader.rest or reader.todo[0]), after
+                return Invoke(process, reader.next_poll or reader.todo[0]), after
             if reader.todo:
                 until = min(until, reader.due)
         return Pending(until), self
@@ -174,9 +176,9 @@ class _Round:
         reader = self.readers[worker]
         return self._with(worker, reader.after(completion)) if reader.is_waiting else self
 
-    def _shares(self, context: Context) -> tuple[_Reader, ...]:
+    def _assign_reads(self, context: Context) -> tuple[_Reader, ...]:
         """Split the reads among the workers at each node."""
-        common = LATEST if self.number == 1 else 0
+        common = RECENT_KEYS if self.number == 1 else 0
         readers = []
         for worker in range(context.concurrency):
             rank, node = divmod(worker, context.nodes)
@@ -185,15 +187,17 @@ class _Round:
             readers.append(_Reader(share, self.due))
         return tuple(readers)
 
-    def _unsettled(self) -> tuple[Call, ...]:
+    def _reads_to_repeat(self) -> tuple[Call, ...]:
         """Return the reads of the next round."""
         if self.number == ROUNDS_MAX:
             return ()
-        shown: dict[Call, set[Hashable]] = {}
+        observed: dict[Call, set[Hashable]] = {}
         for reader in self.readers:
             for read, answer in reader.answers:
-                shown.setdefault(read, set()).add(answer)
-        return tuple(read for read, all_ in shown.items() if self.is_repeated or len(all_) > 1)
+                observed.setdefault(read, set()).add(answer)
+        return tuple(
+            read for read, answers in observed.items() if self.is_repeated or len(answers) > 1
+        )
 
     def _with(self, worker: int, reader: _Reader) -> _Round:
         readers = (*self.readers[:worker], reader, *self.readers[worker + 1 :])

@@ -14,43 +14,43 @@ from typing import Any, Final, NewType
 
 from msgspec import Struct, structs
 
-Draws = NewType("Draws", int)
+RngState = NewType("RngState", int)
 """The state of a stream of random numbers: an integer in 0 .. 2**64 - 1."""
 
 _MASK: Final = 2**64 - 1
 _GAMMA: Final = 0x9E3779B97F4A7C15
 
 
-def draws_from(rng: random.Random) -> Draws:
+def rng_state_from(rng: random.Random) -> RngState:
     """Return a new stream of random numbers, seeded from ``rng``."""
-    return Draws(rng.getrandbits(64))
+    return RngState(rng.getrandbits(64))
 
 
-def draw(draws: Draws) -> tuple[int, Draws]:
+def next_random(draws: RngState) -> tuple[int, RngState]:
     """Return a random number, uniform in 0 .. 2**64 - 1, and the stream's next state."""
     state = (draws + _GAMMA) & _MASK
     mixed = ((state ^ (state >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _MASK
-    return mixed ^ (mixed >> 31), Draws(state)
+    return mixed ^ (mixed >> 31), RngState(state)
 
 
-def redrawn(generator: Any, rng: random.Random) -> Any:
+def reseed(generator: Any, rng: random.Random) -> Any:
     """Return a copy of ``generator`` whose random streams are reseeded from ``rng``.
 
     Generators are dataclasses or structs; their streams are fields named ``draws``, at any depth.
     """
     if isinstance(generator, tuple):
-        return tuple(redrawn(part, rng) for part in generator)
-    changed: Callable[..., Any]
+        return tuple(reseed(part, rng) for part in generator)
+    replace_fields: Callable[..., Any]
     if isinstance(generator, Struct):
-        names, changed = generator.__struct_fields__, structs.replace
+        names, replace_fields = generator.__struct_fields__, structs.replace
     elif is_dataclass(generator) and not isinstance(generator, type):
         names = tuple(field.name for field in fields(generator))
-        changed = replace
+        replace_fields = replace
     else:
         return generator
     parts = {
-        name: draws_from(rng) if name == "draws" else redrawn(getattr(generator, name), rng)
+        name: rng_state_from(rng) if name == "draws" else reseed(getattr(generator, name), rng)
         for name in names
     }
-    return changed(generator, **parts)
+    return replace_fields(generator, **parts)

@@ -23,14 +23,14 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.model import ElementModel, Model, State, ValueModel, has_values
+from hearsay.checker.model import ElementModel, Model, State, ValueModel, is_value_model
 from hearsay.checker.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import Acquire, Append, Failed, Ok, Read, Release, Write
 from hearsay.histories.op import FOREVER, Op, answer_of
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
-_NEVER: Final = Nanos(-(2**63))
+_MIN_TIME: Final = Nanos(-(2**63))
 
 
 def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
@@ -41,16 +41,16 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     depends on the ops that added or removed the element.
     """
     if isinstance(model, OwnedMutex) and (type(model) is OwnedMutex or _all_alternate(ops)):
-        return _by_tenure(ops)
-    if has_values(model):
-        sources = Sources(ops, model)
+        return _by_lock_hold(ops)
+    if is_value_model(model):
+        sources = SourceIndex(ops, model)
         return [sources.of(op) for op in ops]
     if isinstance(model, ElementModel):
         return _by_element(ops, model)
     if isinstance(model, Text):
-        return _by_piece(ops, model.initial)
+        return _by_substring(ops, model.initial)
     if isinstance(model, ReentrantMutex | FencedMutex | Semaphore):
-        return _by_tenure(ops)
+        return _by_lock_hold(ops)
     return _all_mutators(ops, model)
 
 
@@ -80,7 +80,7 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
     return needed
 
 
-def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
+def _by_substring(ops: Sequence[Op], initial: str) -> list[list[int]]:
     """Return the graph of ``dependencies`` for a string that ops write, append to and read.
 
     Each piece that was written or appended gets an extra graph node, which depends on the ops that
@@ -111,20 +111,20 @@ def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
     return needed
 
 
-def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
+def _by_lock_hold(ops: Sequence[Op]) -> list[list[int]]:
     """Return the dependency graph for a lock: an acquire and its release depend on each other.
 
     Entry ``i`` lists the positions that ``ops[i]`` depends on. If an owner's acquisitions and
     releases do not alternate, all its ops depend on each other.
     """
     needed: list[list[int]] = [[] for _ in ops]
-    for mine in _by_owner(ops):
-        if _alternate([ops[position] for position in mine]):
-            together = [mine[at : at + 2] for at in range(0, len(mine), 2)]
+    for owner_ops in _by_owner(ops):
+        if _alternate([ops[position] for position in owner_ops]):
+            groups = [owner_ops[i : i + 2] for i in range(0, len(owner_ops), 2)]
         else:
-            together = [mine]
-        for tied in together:
-            for position, other in zip(tied, [*tied[1:], tied[0]], strict=True):
+            groups = [owner_ops]
+        for group in groups:
+            for position, other in zip(group, [*group[1:], group[0]], strict=True):
                 if other != position:
                     needed[position].append(other)
     return needed
@@ -135,21 +135,23 @@ def _by_owner(ops: Sequence[Op]) -> list[list[int]]:
     owners: dict[Hashable, list[int]] = {}
     for position, op in enumerate(ops):
         if isinstance(op.call, Acquire | Release) and not isinstance(op.outcome, Failed):
-            owners.setdefault(identity(op.call.owner), []).append(position)
+            owners.setdefault(value_key(op.call.owner), []).append(position)
     return list(owners.values())
 
 
 def _all_alternate(ops: Sequence[Op]) -> bool:
-    return all(_alternate([ops[position] for position in mine]) for mine in _by_owner(ops))
+    return all(
+        _alternate([ops[position] for position in owner_ops]) for owner_ops in _by_owner(ops)
+    )
 
 
 def _alternate(ops: Sequence[Op]) -> bool:
-    for at, op in enumerate(ops):
-        if isinstance(op.call, Acquire) != (at % 2 == 0):
+    for i, op in enumerate(ops):
+        if isinstance(op.call, Acquire) != (i % 2 == 0):
             return False
-        if at and not (ops[at - 1].completed < op.invoked or ops[at - 1].process == op.process):
+        if i and not (ops[i - 1].completed < op.invoked or ops[i - 1].process == op.process):
             return False
-        if at % 2 and op.call.permits != ops[at - 1].call.permits:  # type: ignore[attr-defined]
+        if i % 2 and op.call.permits != ops[i - 1].call.permits:  # type: ignore[attr-defined]
             return False
     return all(isinstance(op.outcome, Ok) for op in ops[:-1])
 
@@ -169,8 +171,8 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
 
 @dataclass(slots=True)
-class _Installers:
-    """The ops that write a given value, grouped by outcome: ok, unknown (``optional``), failed.
+class _Writers:
+    """The ops that write a given value, grouped by outcome: ok, unknown (``indeterminate``), failed.
 
     Each group lists (position, op) pairs in order of invocation.
     """
@@ -178,32 +180,32 @@ class _Installers:
     answered: list[tuple[int, Op]] = field(default_factory=list)
     latest_end: list[Nanos] = field(default_factory=list)
     """Entry ``i`` is the latest completion time among the first ``i + 1`` answered writes."""
-    optional: list[tuple[int, Op]] = field(default_factory=list)
+    indeterminate: list[tuple[int, Op]] = field(default_factory=list)
     failed: list[tuple[int, Op]] = field(default_factory=list)
 
 
-class Sources:
+class SourceIndex:
     """Finds the operations that may have installed the value that an operation needs."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         self._model = model
-        self._installers: dict[Hashable, _Installers] = {}
-        certain: list[tuple[Nanos, Nanos, Hashable]] = []
+        self._writers: dict[Hashable, _Writers] = {}
+        ok_writes: list[tuple[Nanos, Nanos, Hashable]] = []
         for position, op in enumerate(ops):
             value = model.installs(op.call, answer_of(op))
             if value is None:
                 continue
-            installers = self._installers.setdefault(value, _Installers())
+            writers = self._writers.setdefault(value, _Writers())
             if isinstance(op.outcome, Ok):
-                installers.answered.append((position, op))
-                before = installers.latest_end[-1] if installers.latest_end else op.completed
-                installers.latest_end.append(max(before, op.completed))
-                certain.append((op.completed, op.invoked, value))
+                writers.answered.append((position, op))
+                before = writers.latest_end[-1] if writers.latest_end else op.completed
+                writers.latest_end.append(max(before, op.completed))
+                ok_writes.append((op.completed, op.invoked, value))
             elif isinstance(op.outcome, Failed):
-                installers.failed.append((position, op))
+                writers.failed.append((position, op))
             else:
-                installers.optional.append((position, op))
-        self._overwriters = _Overwriters(certain)
+                writers.indeterminate.append((position, op))
+        self._overwriters = _Overwriters(ok_writes)
         self._needed_until = self._latest_needs(ops)
 
     def of(self, op: Op) -> list[int]:
@@ -216,30 +218,30 @@ class Sources:
         if isinstance(op.outcome, Failed):
             return []
         needed = self._model.needs(op.call, answer_of(op))
-        installers = None if needed is None else self._installers.get(needed)
-        if installers is None:
+        writers = None if needed is None else self._writers.get(needed)
+        if writers is None:
             return []
         latest = self._latest_effect(op)
-        began_in_time = bisect_right(installers.answered, latest, key=lambda each: each[1].invoked)
+        began_in_time = bisect_right(writers.answered, latest, key=lambda each: each[1].invoked)
         horizon = self._overwriters.latest_start(needed, before=op.invoked)
-        serving: list[int] = []
-        for at in reversed(range(began_in_time)):
-            if installers.latest_end[at] < horizon:
+        sources: list[int] = []
+        for i in reversed(range(began_in_time)):
+            if writers.latest_end[i] < horizon:
                 break
-            position, source = installers.answered[at]
+            position, source = writers.answered[i]
             if source.completed >= horizon and source is not op:
-                serving.append(position)
-        serving += [
+                sources.append(position)
+        sources += [
             position
-            for position, source in installers.optional
+            for position, source in writers.indeterminate
             if source.invoked <= latest and source is not op
         ]
-        if not serving:
-            earlier = installers.answered[:began_in_time]
-            serving = [position for position, source in earlier if source is not op][-1:]
-        if not serving and needed != self._model.initial:
-            serving = [position for position, _ in installers.failed[:1]]
-        return serving
+        if not sources:
+            earlier = writers.answered[:began_in_time]
+            sources = [position for position, source in earlier if source is not op][-1:]
+        if not sources and needed != self._model.initial:
+            sources = [position for position, _ in writers.failed[:1]]
+        return sources
 
     def _latest_effect(self, op: Op) -> Nanos:
         """Return the latest time at which ``op`` may have taken effect, normally its completion.
@@ -249,7 +251,7 @@ class Sources:
         """
         if op.completed != FOREVER:
             return op.completed
-        return self._needed_until.get(self._model.installs(op.call, None), _NEVER)
+        return self._needed_until.get(self._model.installs(op.call, None), _MIN_TIME)
 
     def _latest_needs(self, ops: Sequence[Op]) -> dict[Hashable, Nanos]:
         """Map each value to the latest completion of a read or compare-and-set that needs it."""
@@ -257,14 +259,14 @@ class Sources:
         for op in ops:
             value = self._model.needs(op.call, answer_of(op))
             if value is not None and not isinstance(op.outcome, Failed):
-                until[value] = max(until.get(value, _NEVER), op.completed)
+                until[value] = max(until.get(value, _MIN_TIME), op.completed)
         return until
 
 
 class _Overwriters:
     """The answered operations that installed a value, sorted by completion time."""
 
-    def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
+    def __init__(self, ok_writes: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
         """Running maxima: entry ``i`` covers writes 0 to ``i``, in order of completion.
@@ -272,8 +274,8 @@ class _Overwriters:
         The entry (9, "a", 7) means that the last of them to begin did so at time 9 and wrote "a".
         The last one with a value other than "a" began at time 7.
         """
-        latest, value, runner_up = _NEVER, None, _NEVER
-        for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
+        latest, value, runner_up = _MIN_TIME, None, _MIN_TIME
+        for completed, invoked, installed in sorted(ok_writes, key=lambda each: each[:2]):
             if installed == value:
                 latest = max(latest, invoked)
             elif invoked > latest:
@@ -292,6 +294,6 @@ class _Overwriters:
         """
         count = bisect_left(self._completed, before)
         if not count:
-            return _NEVER
+            return _MIN_TIME
         latest, installed, runner_up = self._best[count - 1]
         return runner_up if installed == value else latest

@@ -9,27 +9,31 @@ from itertools import product
 from typing import Final
 
 from hearsay.checker.linearizability.explanation import symptoms
-from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation, explain_failed
+from hearsay.checker.linearizability.explanation.phrases import (
+    Explanation,
+    OpDescriber,
+    explain_failed,
+)
 from hearsay.checker.model import ElementModel
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
 from hearsay.histories.notation import (
-    Clock,
-    clock_for,
+    TimeFormatter,
     describe_call,
     describe_outcome,
     describe_value,
+    time_formatter_for,
 )
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.quantities import how_often
-from hearsay.histories.values import identity, same
+from hearsay.histories.quantities import format_times
+from hearsay.histories.values import strict_equal, value_key
 
-_READS_FOR_A_HOLE: Final = 3
+_GAP_READS_MIN: Final = 3
 
 
-def tell_of_elements(
-    ops: Sequence[Op], evidence: Sequence[Op], model: ElementModel, clock: Clock
+def explain_elements(
+    ops: Sequence[Op], evidence: Sequence[Op], model: ElementModel, clock: TimeFormatter
 ) -> Explanation | None:
     """Explain a violation that involves only one element, such as a lost one, or return None.
 
@@ -39,29 +43,33 @@ def tell_of_elements(
         model: Tells which elements each operation adds, removes or depends on.
         clock: Formats moments.
     """
-    tale = _Tale(*_offers(ops, model), clock)
+    explainer = _ElementExplainer(*_ops_by_token(ops, model), clock)
     for op in sorted(evidence, key=lambda op: (-op.completed, -op.index)):
         if isinstance(op.outcome, Ok):
             for token in model.relies_on(op.call, op.outcome):
-                if explanation := tale.of(op, token):
+                if explanation := explainer.explain(op, token):
                     return explanation
     reads = [op for op in evidence if isinstance(op.call, Read)]
     appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
-    missed = (tell_of_missing(pair, clock) for pair in product(reads, appends))
+    missed = (explain_missing(pair, clock) for pair in product(reads, appends))
     return next(filter(None, missed), None)
 
 
-def tell_of_strays(ops: Sequence[Op], model: ElementModel) -> Iterator[tuple[Op, Explanation]]:
+def explain_unexpected_elements(
+    ops: Sequence[Op], model: ElementModel
+) -> Iterator[tuple[Op, Explanation]]:
     """Yield each of ``ops`` that shows an element which nobody added, or only calls that failed."""
-    offers, failed = _offers(ops, model)
+    offers, failed = _ops_by_token(ops, model)
     for op in ops:
         tokens = model.relies_on(op.call, op.outcome) if isinstance(op.outcome, Ok) else ()
         for token in (token for token in tokens if token not in offers):
-            if explanation := _Tale(offers, failed, clock_for((op,))).of(op, token):
+            if explanation := _ElementExplainer(offers, failed, time_formatter_for((op,))).explain(
+                op, token
+            ):
                 yield op, explanation
 
 
-def tell_of_hole(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
+def explain_gap(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
     """Return an addition that the last reads all lack although they show a later one, and a read.
 
     A stale read lacks the newest elements, so it does not explain that.
@@ -69,38 +77,38 @@ def tell_of_hole(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
     if not all(isinstance(op.call, Add | Append | Read) for op in ops):
         return None
     added = {
-        identity(op.call.element): op
+        value_key(op.call.element): op
         for op in ops
         if isinstance(op.call, Add | Append) and isinstance(op.outcome, Ok)
     }
     reads = [op for op in ops if isinstance(op.call, Read) and isinstance(op.outcome, Ok)]
-    if len(reads) < _READS_FOR_A_HOLE:
+    if len(reads) < _GAP_READS_MIN:
         return None
-    holes = set(added)
-    for read in reads[-_READS_FOR_A_HOLE:]:
-        shown = added.keys() & _shown_by(read)
+    gaps = set(added)
+    for read in reads[-_GAP_READS_MIN:]:
+        shown = added.keys() & _elements_present(read)
         newest = max((added[name].invoked for name in shown), default=0)
-        holes = {name for name in holes - shown if added[name].completed < newest}
-    for add in (added[name] for name in added if name in holes):
-        if told := tell_of_missing((reads[-1], add), clock_for((add, reads[-1]))):
-            return told, add, reads[-1]
+        gaps = {name for name in gaps - shown if added[name].completed < newest}
+    for add in (added[name] for name in added if name in gaps):
+        if explanation := explain_missing((reads[-1], add), time_formatter_for((add, reads[-1]))):
+            return explanation, add, reads[-1]
     return None
 
 
-def _offers(
+def _ops_by_token(
     ops: Sequence[Op], model: ElementModel
 ) -> tuple[dict[Hashable, list[Op]], dict[Hashable, list[Op]]]:
     """Return the ops that may have offered each token, and those that failed to."""
     offers: dict[Hashable, list[Op]] = {}
     failed: dict[Hashable, list[Op]] = {}
     for op in ops:
-        side = failed if isinstance(op.outcome, Failed) else offers
+        table = failed if isinstance(op.outcome, Failed) else offers
         for token in model.offers(op.call, answer_of(op)):
-            side.setdefault(token, []).append(op)
+            table.setdefault(token, []).append(op)
     return offers, failed
 
 
-def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
+def explain_missing(core: Sequence[Op], clock: TimeFormatter) -> Explanation | None:
     """Explain that a read of a set or list lacks an element that had been added, or return None.
 
     ``core`` must be the pair (read, addition); for anything else the result is None.
@@ -109,21 +117,23 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Explanation | None:
         case (
             Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
             Op(call=Add(element=element) | Append(element=element)) as add,
-        ) if add.completed < read.invoked and all(not same(element, each) for each in seen or ()):
-            whole = "set" if isinstance(add.call, Add) else "list"
-            lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
+        ) if add.completed < read.invoked and all(
+            not strict_equal(element, each) for each in seen or ()
+        ):
+            container = "set" if isinstance(add.call, Add) else "list"
+            brief = f"process {read.process} read a {container} without {describe_value(element)}"
             return Explanation(
                 symptoms.LOST_WRITE,
-                f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
+                f"{brief} at {clock(read.completed)}, although process {add.process} had finished"
                 f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
-                lacking,
+                brief,
             )
         case _:
             return None
 
 
-def tell_of_lost(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None:
+def explain_lost_element(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None:
     """Find the first read of a list or set that lacks an element that was certainly there.
 
     Return the explanation, and the ops that prove it: the addition, an earlier read that showed the
@@ -132,7 +142,7 @@ def tell_of_lost(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None
     if any(isinstance(op.call, Remove) for op in ops):
         return None
     additions = {
-        identity(op.call.element): op
+        value_key(op.call.element): op
         for op in reversed(ops)
         if isinstance(op.call, Add | Append) and not isinstance(op.outcome, Failed)
     }
@@ -143,58 +153,60 @@ def tell_of_lost(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None
             continue
         while ended[-1].completed < read.invoked:
             witness = ended.pop()
-            for name in _shown_by(witness):
+            for name in _elements_present(witness):
                 if name in additions:
                     witnesses.setdefault(name, witness)
-        shown = set(_shown_by(read))
+        shown = set(_elements_present(read))
         for name, witness in witnesses.items():
             if name in shown:
                 continue
             for add in (witness, additions[name]):
                 if isinstance(add.outcome, Ok) and (
-                    explanation := tell_of_missing((read, add), clock_for((add, read)))
+                    explanation := explain_missing((read, add), time_formatter_for((add, read)))
                 ):
                     return explanation, (add, read)
             if isinstance(witness.call, Read):
                 proof = additions[name], witness, read
-                return _tell_of_vanished(_name(name), witness, read, clock_for(proof)), proof
+                return _explain_vanished(
+                    _describe_element(name), witness, read, time_formatter_for(proof)
+                ), proof
     return None
 
 
-def _shown_by(op: Op) -> list[Hashable]:
+def _elements_present(op: Op) -> list[Hashable]:
     """Return the elements that a list or set must hold once the answered ``op`` has ended."""
     match op.call, op.outcome:
         case Add(element=element) | Append(element=element), _:
-            return [identity(element)]
+            return [value_key(element)]
         case Read(), Ok(values=(tuple() as seen,)):
-            return list(map(identity, seen))
+            return list(map(value_key, seen))
         case _:
             return []
 
 
-def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Explanation:
-    lacking = f"process {read.process}'s read lacks {element}"
+def _explain_vanished(element: str, earlier: Op, read: Op, clock: TimeFormatter) -> Explanation:
+    brief = f"process {read.process}'s read lacks {element}"
     return Explanation(
         symptoms.LOST_WRITE,
-        f"{lacking} at {clock(read.completed)}, although process {earlier.process} had read that "
+        f"{brief} at {clock(read.completed)}, although process {earlier.process} had read that "
         f"element at {clock(earlier.completed)}, before the later read began",
         "Missing element",
-        f"{lacking}, which had been read before",
+        f"{brief}, which had been read before",
     )
 
 
-def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]] | None:
+def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]] | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
     The explanation is paired with the operations among ``ops`` that added the element.
     """
     match read.call, read.outcome:
         case Read(), Ok(values=(tuple() as seen, *_)):
-            counts = Counter(map(identity, seen))
+            counts = Counter(map(value_key, seen))
         case _:
             return None
     for element in seen:
-        times = counts[identity(element)]
+        times = counts[value_key(element)]
         if times == 1:
             continue
         added = [
@@ -202,28 +214,28 @@ def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]
             for op in ops
             if isinstance(op.call, Add | Append)
             and not isinstance(op.outcome, Failed)
-            and same(op.call.element, element)
+            and strict_equal(op.call.element, element)
         ]
         is_set = bool(added) and isinstance(added[0].call, Add)
         if is_set or 0 < len(added) < times:
             name = describe_value(element)
-            whole = "set" if is_set else "list"
-            brief = f"process {read.process} read a {whole} in which {name} appears"
-            brief += f" {how_often(times)}"
+            container = "set" if is_set else "list"
+            brief = f"process {read.process} read a {container} in which {name} appears"
+            brief += f" {format_times(times)}"
             if not is_set:
-                brief += f", but it was appended only {how_often(len(added))}"
-            sentence = f"{brief}: the {whole} was {abridge(seen, [name])}"
-            return Explanation(symptoms.DUPLICATE, sentence, "Duplicate element", brief), added
+                brief += f", but it was appended only {format_times(len(added))}"
+            description = f"{brief}: the {container} was {abridge(seen, [name])}"
+            return Explanation(symptoms.DUPLICATE, description, "Duplicate element", brief), added
     return None
 
 
 @dataclass(frozen=True, slots=True)
-class _Tale:
+class _ElementExplainer:
     offers: dict[Hashable, list[Op]]
     failed: dict[Hashable, list[Op]]
-    clock: Clock
+    clock: TimeFormatter
 
-    def of(self, op: Op, token: Hashable) -> Explanation | None:
+    def explain(self, op: Op, token: Hashable) -> Explanation | None:
         """Explain what is wrong with one element in the answer of ``op``, or return None.
 
         ``token`` identifies the element, in the form that ``ElementModel.relies_on`` returns.
@@ -234,16 +246,16 @@ class _Tale:
         if not _is_seen(op, token):
             return None
         sources = [each for each in self.offers.get(token, ()) if each is not op]
-        saw = f"process {op.process}'s {_did(op)} at {self.clock(op.completed)}"
-        element = _name(token)
+        saw = f"process {op.process}'s {_describe_op(op)} at {self.clock(op.completed)}"
+        element = _describe_element(token)
         if not sources:
-            refused = self.failed.get(token)
-            if not refused:
+            failed_adds = self.failed.get(token)
+            if not failed_adds:
                 return Explanation(
                     symptoms.FROM_NOWHERE, f"{saw} shows {element}, but nobody ever tried to add it"
                 )
-            acts = Acts(self.clock)
-            return explain_failed(f"{saw} shows {element}", acts.did(op), refused, acts)
+            acts = OpDescriber(self.clock)
+            return explain_failed(f"{saw} shows {element}", acts.action(op), failed_adds, acts)
         first = min(sources, key=lambda each: each.invoked)
         if first.invoked > op.completed:
             return Explanation(
@@ -251,15 +263,15 @@ class _Tale:
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
-        taken = self.offers.get(_taken(token), [])
+        taken = self.offers.get(_dequeue_token(token), [])
         if isinstance(op.call, Dequeue) and len(taken) > len(sources):
-            who = " and ".join(
+            takers = " and ".join(
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
             )
-            times = how_often(len(sources))
+            times = format_times(len(sources))
             return Explanation(
                 symptoms.DUPLICATE,
-                f"{element} was taken by {who}, but it was enqueued only {times}",
+                f"{element} was taken by {takers}, but it was enqueued only {times}",
             )
         return None
 
@@ -275,15 +287,15 @@ def _is_seen(op: Op, token: Hashable) -> bool:
         return False
     name = token[0]
     # An answer of None means that nothing was there, so it shows no element.
-    return bool(answers) and name not in {"removed", "out"} and _element(token) != identity(None)
+    return bool(answers) and name not in {"removed", "out"} and _element(token) != value_key(None)
 
 
-def _taken(token: Hashable) -> Hashable:
+def _dequeue_token(token: Hashable) -> Hashable:
     assert isinstance(token, tuple), "relies_on must identify a dequeued element by a tuple"
     return ("out", token[-1])
 
 
-def _name(token: Hashable) -> str:
+def _describe_element(token: Hashable) -> str:
     """Describe the set, list or queue element that ``token`` identifies, for a message.
 
     ``token`` comes from ``ElementModel.relies_on``. Both ``(int, 3)`` and ``("in", (int, 3))`` give
@@ -298,5 +310,5 @@ def _element(token: Hashable) -> Hashable:
     return element
 
 
-def _did(op: Op) -> str:
+def _describe_op(op: Op) -> str:
     return f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome, abridge)}"

@@ -11,35 +11,35 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
+from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, run_search
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
-    tell_of_elements,
-    tell_of_hole,
-    tell_of_lost,
-    tell_of_missing,
-    tell_of_repeated,
-    tell_of_strays,
+    explain_duplicate,
+    explain_elements,
+    explain_gap,
+    explain_lost_element,
+    explain_missing,
+    explain_unexpected_elements,
 )
-from hearsay.checker.linearizability.explanation.locks import tell_of_holders
-from hearsay.checker.linearizability.explanation.long_reads import tell_of_long_read
+from hearsay.checker.linearizability.explanation.locks import explain_two_holders
+from hearsay.checker.linearizability.explanation.long_reads import explain_long_read
 from hearsay.checker.linearizability.explanation.minimal import (
     NOT_MINIMAL,
     Reduced,
-    minimal_part,
-    minimal_stretch,
+    shrink_excerpt,
+    shrink_history,
 )
-from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
-from hearsay.checker.linearizability.explanation.reads import tell_of_returns
-from hearsay.checker.linearizability.explanation.texts import tell_of_texts
+from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
+from hearsay.checker.linearizability.explanation.reads import explain_old_value
+from hearsay.checker.linearizability.explanation.texts import explain_stale_text
 from hearsay.checker.linearizability.explanation.values import (
-    tell_of_origins,
-    tell_of_sources,
-    tell_of_values,
+    describe_sources,
+    explain_unwritten_values,
+    explain_value,
 )
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.model import ElementModel, Model, State
-from hearsay.checker.models.catalogue import known_as
+from hearsay.checker.models.catalogue import identify_stock_model
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
@@ -60,22 +60,22 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
-    Clock,
-    clock_for,
+    TimeFormatter,
     describe_call,
     describe_key,
     describe_op,
     describe_outcome,
+    time_formatter_for,
 )
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
 
 _IMPOSSIBLE: Final = "Impossible answer"
 _DEAD_ENDS_SHOWN: Final = 10
-_READABLE_MAX: Final = 12
+_READABLE_OPS_MAX: Final = 12
 _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
@@ -108,56 +108,72 @@ def explain(
         within: A subset of the ops that already proves the violation, if one is known.
         core: The few operations of ``within`` that contradict each other.
     """
-    if explanation := tell_of_missing(core, clock_for(core)):
+    if explanation := explain_missing(core, time_formatter_for(core)):
         return _anomaly(key, explanation, core, core[0])
     is_list = isinstance(model, AppendList)
     if (is_list or isinstance(model, SetModel)) and (
-        plain := tell_of_lost(part.ops)
-        or tell_of_long_read(part.ops, is_list=is_list, may_repeat=isinstance(model, RepeatingSet))
+        simple_proof := explain_lost_element(part.ops)
+        or explain_long_read(part.ops, is_list=is_list, may_repeat=isinstance(model, RepeatingSet))
     ):
-        explanation, few = plain
-        return _anomaly(key, explanation, few, few[-1])
+        explanation, proof_ops = simple_proof
+        return _anomaly(key, explanation, proof_ops, proof_ops[-1])
     is_text = isinstance(model, Text)
-    if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
+    if (
+        is_text
+        and core
+        and (stale := explain_stale_text(part.ops, core, core[0], time_formatter_for(core)))
+    ):
         return _anomaly(key, *stale, core[0])
-    element = _of_element(part.ops, counterexample.op, model) if counterexample else None
-    within = element or within
+    element_ops = (
+        _ops_on_same_element(part.ops, counterexample.op, model) if counterexample else None
+    )
+    within = element_ops or within
     is_hard = within is not None and is_text  # Texts have many long states.
     prefix = None
     # Do not search all elements of a large collection together: they would form one huge state.
-    if element is None or len(part.ops) <= SMALL_OPS_MAX:
-        prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
-    known = None if counterexample is None else _known(key, part, counterexample, model, budget)
-    if known is not None and (prefix is None or known.culprit == prefix.op.index):
-        clock = clock_for([part.op(index) for index in known.evidence])
-        details = (*known.details, *prefix_lines(part, prefix, clock))
-        return replace(known, details=details, order=order_of(prefix))
-    if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
+    if element_ops is None or len(part.ops) <= SMALL_OPS_MAX:
+        prefix = _first_impossible_answer(
+            part.ops, model, budget, _EASY_STATES_MAX if is_hard else None
+        )
+    from_excerpt = (
+        None
+        if counterexample is None
+        else _anomaly_from_excerpt(key, part, counterexample, model, budget)
+    )
+    if from_excerpt is not None and (prefix is None or from_excerpt.culprit == prefix.op.index):
+        clock = time_formatter_for([part.op(index) for index in from_excerpt.evidence])
+        details = (*from_excerpt.details, *prefix_lines(part, prefix, clock))
+        return replace(from_excerpt, details=details, order=order_of(prefix))
+    if is_list and prefix is not None and (repeated := explain_duplicate(part.ops, prefix.op)):
         explanation, added = repeated
         return _anomaly(key, explanation, (*added, prefix.op), prefix.op, order=order_of(prefix))
     suspects = part.ops if within is None or prefix is not None else within
-    reduced = minimal_part(
+    reduced = shrink_history(
         suspects, prefix or counterexample, model, budget, is_first=prefix is not None
     )
-    if known is not None and len(known.evidence) <= _READABLE_MAX < len(reduced.ops):
-        return known  # This proof blames a later answer, but the first one is too long to read.
+    if from_excerpt is not None and len(from_excerpt.evidence) <= _READABLE_OPS_MAX < len(
+        reduced.ops
+    ):
+        return (
+            from_excerpt  # This proof blames a later answer, but the first one is too long to read.
+        )
     evidence = reduced.ops
-    culprit = _first_stuck(evidence, model, budget)
+    culprit = _first_impossible_answer(evidence, model, budget)
     if culprit is None:
         # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.
-        last = _last_answer(evidence)
+        last = _blame_last_answer(evidence)
         culprit = (
             counterexample
             if counterexample is not None and counterexample.op.index == last.op.index
             else last
         )
-        if is_list and (repeated := tell_of_repeated(part.ops, culprit.op)):
+        if is_list and (repeated := explain_duplicate(part.ops, culprit.op)):
             explanation, added = repeated
             return _anomaly(key, explanation, (*added, culprit.op), culprit.op)
-    story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
-    details = (*_remarks(reduced), *prefix_lines(part, prefix, story.clock))
-    stale = tell_of_texts(part.ops, evidence, culprit.op, story.clock) if is_text else None
-    explanation, proof = stale or (story.explain(model, budget), evidence)
+    explainer = _Explainer(part.ops, evidence, culprit, time_formatter_for([*evidence, culprit.op]))
+    details = (*_minimality_note(reduced), *prefix_lines(part, prefix, explainer.clock))
+    stale = explain_stale_text(part.ops, evidence, culprit.op, explainer.clock) if is_text else None
+    explanation, proof = stale or (explainer.explain(model, budget), evidence)
     return _anomaly(key, explanation, proof, culprit.op, details=details, order=order_of(prefix))
 
 
@@ -168,31 +184,31 @@ def explain_origins(key: str, part: History, model: Model[State]) -> Iterator[An
     before it, while ``explain`` stops at a key's first flaw.
     """
     if isinstance(model, CasRegister):
-        told = tell_of_origins(part.ops, model)
+        explanations = explain_unwritten_values(part.ops, model)
     elif isinstance(model, ElementModel):
-        told = tell_of_strays(part.ops, model)
-        if hole := tell_of_hole(part.ops):
-            explanation, add, read = hole
+        explanations = explain_unexpected_elements(part.ops, model)
+        if gap := explain_gap(part.ops):
+            explanation, add, read = gap
             yield _anomaly(key, explanation, (add, read), read)
     else:
         return
-    yield from (_anomaly(key, explanation, (op,), op) for op, explanation in told)
+    yield from (_anomaly(key, explanation, (op,), op) for op, explanation in explanations)
 
 
-def explain_loss(miss: symptoms.Miss) -> Anomaly:
+def explain_loss(miss: symptoms.MissedWrite) -> Anomaly:
     """Return the anomaly of a write that nobody has seen since a node went down."""
     ops = (miss.write, miss.answer)
-    acts = Acts(clock_for(ops))
-    sentence = (
-        f"{acts.saw(miss.answer)}, although {acts.attempt(miss.write)} had taken effect before a"
+    describer = OpDescriber(time_formatter_for(ops))
+    description = (
+        f"{describer.timed_action(miss.answer)}, although {describer.noun_phrase(miss.write)} had taken effect before a"
         " node went down; nobody saw that write again"
     )
-    brief = f"{acts.briefly(miss.answer)} after {acts.done(miss.write)}"
-    explanation = Explanation(symptoms.LOST_WRITE, sentence, "Lost write", brief)
+    brief = f"{describer.brief_action(miss.answer)} after {describer.past_action(miss.write)}"
+    explanation = Explanation(symptoms.LOST_WRITE, description, "Lost write", brief)
     return _anomaly(miss.key, explanation, ops, miss.answer)
 
 
-def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
+def _ops_on_same_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
     """Return all ops on the same set element as ``culprit``.
 
     Return None if the model is not a set, or if some op, such as a read, involves the whole set.
@@ -203,11 +219,11 @@ def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] |
     for op in ops:
         if not isinstance(op.call, Add | Remove | Contains):
             return None
-        by_element.setdefault(identity(op.call.element), []).append(op)
+        by_element.setdefault(value_key(op.call.element), []).append(op)
     return next(each for each in by_element.values() if culprit in each)
 
 
-def _known(
+def _anomaly_from_excerpt(
     key: str,
     part: History,
     counterexample: SearchCounterexample,
@@ -218,13 +234,15 @@ def _known(
 
     The anomaly is not necessarily the earliest one in the history.
     """
-    if counterexample.nearby is None:
+    if counterexample.excerpt is None:
         return None
-    reduced, end = minimal_stretch(counterexample.nearby, part.ops, model, budget)
-    culprit = end or _last_answer(reduced.ops)
-    story = _Story(part.ops, reduced.ops, culprit, clock_for(reduced.ops), is_stretch=True)
-    explanation = story.explain(model, budget)
-    return _anomaly(key, explanation, reduced.ops, culprit.op, details=_remarks(reduced))
+    reduced, end = shrink_excerpt(counterexample.excerpt, part.ops, model, budget)
+    culprit = end or _blame_last_answer(reduced.ops)
+    explainer = _Explainer(
+        part.ops, reduced.ops, culprit, time_formatter_for(reduced.ops), is_excerpt=True
+    )
+    explanation = explainer.explain(model, budget)
+    return _anomaly(key, explanation, reduced.ops, culprit.op, details=_minimality_note(reduced))
 
 
 def _anomaly(
@@ -242,9 +260,9 @@ def _anomaly(
         symptom=explanation.symptom,
         source=SOURCE,
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
-        explanation=f"key {name}: {explanation.sentence}",
-        headline=f"{explanation.name} on {name}: {explanation.brief}" if explanation.name else "",
-        why=explanation.sentence if explanation.name == _IMPOSSIBLE else "",
+        explanation=f"key {name}: {explanation.description}",
+        headline=f"{explanation.title} on {name}: {explanation.brief}" if explanation.title else "",
+        why=explanation.description if explanation.title == _IMPOSSIBLE else "",
         details=details,
         culprit=culprit.index,
         order=order,
@@ -252,7 +270,7 @@ def _anomaly(
     )
 
 
-def _remarks(reduced: Reduced) -> tuple[str, ...]:
+def _minimality_note(reduced: Reduced) -> tuple[str, ...]:
     return () if reduced.is_minimal else (NOT_MINIMAL,)
 
 
@@ -266,28 +284,28 @@ def order_of(prefix: SearchCounterexample | None) -> tuple[int, ...]:
     return prefix.dead_ends[0].order[-_ORDER_MAX:]
 
 
-def _last_answer(evidence: Sequence[Op]) -> SearchCounterexample:
+def _blame_last_answer(evidence: Sequence[Op]) -> SearchCounterexample:
     """Return a counterexample that blames the op answered last, for when no search names one."""
     answered = [op for op in evidence if isinstance(op.outcome, Ok)]
     last = max(answered, key=lambda op: (op.completed, op.index))
     return SearchCounterexample(op=last, explained=len(answered) - 1, dead_ends=())
 
 
-def _first_stuck(
-    ops: Sequence[Op], model: Model[State], budget: Budget, most: int | None = None
+def _first_impossible_answer(
+    ops: Sequence[Op], model: Model[State], budget: Budget, limit: int | None = None
 ) -> SearchCounterexample | None:
     """Find the earliest answer that no order of ``ops`` explains; None if none is found in budget.
 
-    The search explores at most ``most`` configurations; the default limit grows with ``len(ops)``.
+    The search explores at most ``limit`` configurations; the default limit grows with ``len(ops)``.
     """
-    states_max = most or max(_PREFIX_STATES_MAX, len(ops))
+    states_max = limit or max(_PREFIX_STATES_MAX, len(ops))
     bounded = replace(budget, states_max=min(budget.states_max, states_max))
-    found, _ = find(ops, model, bounded, traced=True, looks_ahead=False)
+    found, _ = run_search(ops, model, bounded, traced=True, looks_ahead=False)
     return found if isinstance(found, SearchCounterexample) else None
 
 
 def prefix_lines(
-    part: History, counterexample: SearchCounterexample | None, clock: Clock
+    part: History, counterexample: SearchCounterexample | None, clock: TimeFormatter
 ) -> list[str]:
     """Describe how the longest linearizable prefix ends, and why the next op cannot follow."""
     if counterexample is None:
@@ -300,7 +318,7 @@ def prefix_lines(
     if ends and ends[0].order:
         order = ends[0].order
         more = len(order) > _TAIL_SHOWN
-        tail = " | ".join(_briefly(part.op(index)) for index in order[-_TAIL_SHOWN:])
+        tail = " | ".join(_describe_briefly(part.op(index)) for index in order[-_TAIL_SHOWN:])
         verb = "ends with" if more else "is"
         lines.append(f"one valid order of the earlier operations {verb}: {tail}")
     lines += [_describe_dead_end(end) for end in ends[:_DEAD_ENDS_SHOWN]]
@@ -325,95 +343,105 @@ def _describe_dead_end(end: DeadEnd) -> str:
     return f"in the possible state {end.state}: {end.reason}"
 
 
-def _briefly(op: Op) -> str:
+def _describe_briefly(op: Op) -> str:
     is_answered = isinstance(op.outcome, Ok)
     outcome = describe_outcome(op.call, op.outcome, abridge) if is_answered else "assumed"
-    joint = " " if outcome.startswith("->") else ": "
-    return f"{op.process}: {describe_call(op.call)}{joint}{outcome}"
+    separator = " " if outcome.startswith("->") else ": "
+    return f"{op.process}: {describe_call(op.call)}{separator}{outcome}"
 
 
 @dataclass(frozen=True, slots=True)
-class _Story:
+class _Explainer:
     """The input of an explanation: a key's ``ops``, the ``evidence``, and the op to blame.
 
-    That op is ``counterexample.op``. ``is_stretch`` is true if the evidence is an excerpt from the
+    That op is ``counterexample.op``. ``is_excerpt`` is true if the evidence is an excerpt from the
     middle of the history. Such an excerpt has no linearization from any starting state.
     """
 
     ops: Sequence[Op]
     evidence: Sequence[Op]
     counterexample: SearchCounterexample
-    clock: Clock
-    is_stretch: bool = False
+    clock: TimeFormatter
+    is_excerpt: bool = False
 
     def explain(self, model: Model[State], budget: Budget) -> Explanation:
         """Return the most specific explanation that fits the model and the evidence."""
         if isinstance(model, CasRegister):
-            accused = self.counterexample.op
-            acts = Acts(self.clock)
-            if found := tell_of_values(self.ops, self.evidence, accused, model, self.clock):
+            culprit = self.counterexample.op
+            describer = OpDescriber(self.clock)
+            if found := explain_value(self.ops, self.evidence, culprit, model, self.clock):
                 return found
-            if not self.is_stretch and (
-                said := tell_of_returns(self.evidence, accused, model, acts, budget)
+            if not self.is_excerpt and (
+                description := explain_old_value(self.evidence, culprit, model, describer, budget)
             ):
-                return self._impossible(said, model)
+                return self._impossible_answer(description, model)
         elif isinstance(model, ElementModel):
-            if found := tell_of_elements(self.ops, self.evidence, model, self.clock):
+            if found := explain_elements(self.ops, self.evidence, model, self.clock):
                 return found
-        elif isinstance(model, OwnedMutex) and (said := tell_of_holders(self.evidence, self.clock)):
-            return Explanation(symptoms.TWO_HOLDERS, said)
-        return self._of_core(model) or self._impossible(self.fallback(model), model)
+        elif isinstance(model, OwnedMutex) and (
+            description := explain_two_holders(self.evidence, self.clock)
+        ):
+            return Explanation(symptoms.TWO_HOLDERS, description)
+        return self._explain_by_pattern(model) or self._impossible_answer(
+            self.generic_description(model), model
+        )
 
-    def _impossible(self, sentence: str, model: Model[State]) -> Explanation:
-        """Return ``sentence`` as an explanation with the generic headline "Impossible answer"."""
+    def _impossible_answer(self, description: str, model: Model[State]) -> Explanation:
+        """Return ``description`` as an explanation with the generic headline "Impossible answer"."""
         op = self.counterexample.op
         # If a register's value has a proper origin, it can only be wrong by being too old.
-        symptom = symptoms.LOST_WRITE if isinstance(model, CasRegister) else symptoms.impossible(op)
-        return Explanation(symptom, sentence, _IMPOSSIBLE, Acts(self.clock).did(op))
+        symptom = (
+            symptoms.LOST_WRITE
+            if isinstance(model, CasRegister)
+            else symptoms.impossible_symptom(op)
+        )
+        return Explanation(symptom, description, _IMPOSSIBLE, OpDescriber(self.clock).action(op))
 
-    def _of_core(self, model: Model[State]) -> Explanation | None:
+    def _explain_by_pattern(self, model: Model[State]) -> Explanation | None:
         """Explain the violation with the reason that the model's near-linear algorithm gives.
 
         Return None if no such algorithm applies, or if it finds no violation in the evidence.
         """
-        identified = known_as(model)
-        if identified is None or isinstance(model, CasRegister):
+        stock_model = identify_stock_model(model)
+        if stock_model is None or isinstance(model, CasRegister):
             return None
         # Imported late, as it imports numba, which most explanations do not need.
         from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
         from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
 
-        answer = dispatch(History(tuple(self.evidence)).columns(), *identified)
+        answer = dispatch(History(tuple(self.evidence)).columns(), *stock_model)
         if not isinstance(answer, PatternCounterexample):
             return None
         core = [self.evidence[row] for row in answer.core]
-        acts = "; ".join(dict.fromkeys(Acts(self.clock).saw(op) for op in core))
-        return tell_of_missing(core, self.clock) or self._impossible(
-            f"{acts}: {answer.hint}", model
+        described = "; ".join(
+            dict.fromkeys(OpDescriber(self.clock).timed_action(op) for op in core)
+        )
+        return explain_missing(core, self.clock) or self._impossible_answer(
+            f"{described}: {answer.hint}", model
         )
 
-    def fallback(self, model: Model[State]) -> str:
+    def generic_description(self, model: Model[State]) -> str:
         op, sources = self.counterexample.op, ""
         if isinstance(model, CasRegister):
-            sources = tell_of_sources(self.ops, op, model, self.clock)
+            sources = describe_sources(self.ops, op, model, self.clock)
         ends = self.counterexample.dead_ends
         states = ", or ".join(end.state for end in ends[:_DEAD_ENDS_SHOWN])
         possible = f": the state could only be {states}" if states else ""
-        if not self.counterexample.all_ends:
+        if not self.counterexample.has_all_dead_ends:
             possible = ""
         elif len(ends) == 1:
             possible = f": {ends[0].reason}"
         count = len(self.evidence)
-        before = ", from any starting state," if self.is_stretch else ""
+        before = ", from any starting state," if self.is_excerpt else ""
         shown = f"the {count} operations shown" if count > 1 else "what happened"
         return (
-            f"no order of {shown}{before} explains {_that(op)}{Acts(self.clock).did(op)} between "
+            f"no order of {shown}{before} explains {_optional_that(op)}{OpDescriber(self.clock).action(op)} between "
             f"{self.clock(op.invoked)} and {self.clock(op.completed)}{possible}{sources}"
         )
 
 
-def _that(op: Op) -> str:
-    """Return "that " if grammar needs it between "explains" and ``Acts.did(op)``, else ""."""
+def _optional_that(op: Op) -> str:
+    """Return "that " if grammar needs it between "explains" and ``OpDescriber.action(op)``, else ""."""
     is_empty = isinstance(op.call, Dequeue) and op.outcome == Ok()
     return (
         "that " if is_empty or isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""

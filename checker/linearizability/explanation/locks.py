@@ -10,12 +10,12 @@ from hearsay.histories.call import (
     Release,
 )
 from hearsay.histories.notation import (
-    Clock,
+    TimeFormatter,
 )
 from hearsay.histories.op import Op
 
 
-def tell_of_holders(evidence: Sequence[Op], clock: Clock) -> str | None:
+def explain_two_holders(evidence: Sequence[Op], clock: TimeFormatter) -> str | None:
     """Explain in a sentence that two owners held the lock at the same time, or return None.
 
     This works if the evidence is two acquisitions without a release in between.

@@ -12,28 +12,28 @@ from typing import TypeAlias
 
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
-    tell_of_missing,
-    tell_of_repeated,
+    explain_duplicate,
+    explain_missing,
 )
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
 )
-from hearsay.histories.abridging import WHOLE_MAX
+from hearsay.histories.abridging import UNABRIDGED_MAX
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Remove
-from hearsay.histories.notation import clock_for, describe_value
+from hearsay.histories.notation import describe_value, time_formatter_for
 from hearsay.histories.op import Op
 
 Proof: TypeAlias = tuple[Explanation, Sequence[Op]]
 """An explanation, and the ops that prove it; the last of them is the wrong read."""
 
 
-def tell_of_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> Proof | None:
+def explain_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> Proof | None:
     """Explain the first read with a plain flaw among the ``ops`` of one list or set, if it is long.
 
     ``may_repeat`` is true if a read of the set may list an element twice.  Cost: O(n log n + size
     of the answers), plus the number of elements for each read of a set with removals.
     """
-    changes = _Changes(ops)
+    changes = _ElementIndex(ops)
     longest: tuple[Op, list[str]] | None = None
     for read in sorted(ops, key=lambda op: op.completed):
         match read:
@@ -45,30 +45,32 @@ def tell_of_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> 
         if not proof and not may_repeat:
             proof = changes.wrong_count(read, seen, is_list=is_list)
         if not proof and is_list:
-            proof = changes.wrong_order(read, seen) or (longest and _fork(*longest, read, seen))
+            proof = changes.wrong_order(read, seen) or (
+                longest and _incompatible_order_proof(*longest, read, seen)
+            )
         if proof:
-            return proof if len(seen) > WHOLE_MAX else None
+            return proof if len(seen) > UNABRIDGED_MAX else None
         if longest is None or len(seen) > len(longest[1]):
             longest = read, seen
     return None
 
 
-class _Changes:
+class _ElementIndex:
     """The calls that add or remove each element, by the printed element."""
 
     def __init__(self, ops: Sequence[Op]) -> None:
         self._added: dict[str, list[Op]] = {}
-        self._refused: dict[str, list[Op]] = {}
+        self._failed_adds: dict[str, list[Op]] = {}
         self._removed: dict[str, list[Op]] = {}
         for op in ops:
             has_failed = isinstance(op.outcome, Failed)
             if isinstance(op.call, Add | Append):
-                side = self._refused if has_failed else self._added
+                table = self._failed_adds if has_failed else self._added
             elif isinstance(op.call, Remove) and not has_failed:
-                side = self._removed
+                table = self._removed
             else:
                 continue
-            side.setdefault(describe_value(op.call.element), []).append(op)
+            table.setdefault(describe_value(op.call.element), []).append(op)
 
     def wrong_elements(self, read: Op, seen: Sequence[str]) -> Iterator[Proof]:
         """Yield proofs that ``read`` shows an element that cannot be there, or lacks one."""
@@ -76,37 +78,50 @@ class _Changes:
             adds = self._added.get(element, ())
             begun = [add for add in adds if add.invoked <= read.completed]
             if not begun:
-                yield self._unborn(read, element)
-            for gone in self._removed.get(element, ()):
-                is_last = all(add.completed < gone.invoked for add in begun)
-                if is_last and gone.completed < read.invoked and isinstance(gone.outcome, Ok):
-                    at = clock_for((gone, read))(gone.completed)
-                    why = f"process {gone.process} had removed it at {at}, before the read began"
-                    yield _shows(
-                        symptoms.STALE_READ, "Removed element", read, element, why, *begun, gone
+                yield self._not_yet_added(read, element)
+            for removal in self._removed.get(element, ()):
+                is_last = all(add.completed < removal.invoked for add in begun)
+                if is_last and removal.completed < read.invoked and isinstance(removal.outcome, Ok):
+                    at = time_formatter_for((removal, read))(removal.completed)
+                    reason = (
+                        f"process {removal.process} had removed it at {at}, before the read began"
                     )
-        if not self._removed:  # ``tell_of_lost`` has looked for missing elements.
+                    yield _wrong_element_proof(
+                        symptoms.STALE_READ,
+                        "Removed element",
+                        read,
+                        element,
+                        reason,
+                        *begun,
+                        removal,
+                    )
+        if not self._removed:  # ``explain_lost_element`` has looked for missing elements.
             return
         shown = frozenset(seen)
         for element, (add, *_) in self._added.items():
             if element not in shown and element not in self._removed:
-                lost = tell_of_missing((read, add), clock_for((add, read)))
+                lost = explain_missing((read, add), time_formatter_for((add, read)))
                 if lost and isinstance(add.outcome, Ok):
                     yield lost, (add, read)
 
-    def _unborn(self, read: Op, element: str) -> Proof:
+    def _not_yet_added(self, read: Op, element: str) -> Proof:
         if late := self._added.get(element, [])[:1]:
-            at = clock_for((read, *late))(late[0].invoked)
-            why = f"process {late[0].process} began to add it only at {at}, after the read"
-            return _shows(
-                symptoms.FROM_THE_FUTURE, "Element from the future", read, element, why, *late
+            at = time_formatter_for((read, *late))(late[0].invoked)
+            reason = f"process {late[0].process} began to add it only at {at}, after the read"
+            return _wrong_element_proof(
+                symptoms.FROM_THE_FUTURE, "Element from the future", read, element, reason, *late
             )
-        if refused := self._refused.get(element):
-            why = "every attempt to add it was reported as failed"
-            return _shows(
-                symptoms.FAILED_WRITE, "Failed write took effect", read, element, why, *refused
+        if failed_adds := self._failed_adds.get(element):
+            reason = "every attempt to add it was reported as failed"
+            return _wrong_element_proof(
+                symptoms.FAILED_WRITE,
+                "Failed write took effect",
+                read,
+                element,
+                reason,
+                *failed_adds,
             )
-        return _shows(
+        return _wrong_element_proof(
             symptoms.FROM_NOWHERE,
             "Unexpected element",
             read,
@@ -118,8 +133,10 @@ class _Changes:
         """Return a proof that ``read`` shows an element more often than it can be there."""
         for element, times in Counter(seen).items():
             adds = self._added[element]
-            if times > (len(adds) if is_list else 1) and (told := tell_of_repeated(adds, read)):
-                return told[0], (*adds, read)
+            if times > (len(adds) if is_list else 1) and (
+                duplicate := explain_duplicate(adds, read)
+            ):
+                return duplicate[0], (*adds, read)
         return None
 
     def wrong_order(self, read: Op, seen: Sequence[str]) -> Proof | None:
@@ -131,14 +148,14 @@ class _Changes:
                 continue
             if newest and add.completed < newest[1].invoked and isinstance(add.outcome, Ok):
                 first, later = newest
-                clock = clock_for((add, later, read))
+                clock = time_formatter_for((add, later, read))
                 brief = f"process {read.process} read a list with {first} before {element}"
-                sentence = (
+                description = (
                     f"{brief}, although the append of {element} had ended at"
                     f" {clock(add.completed)}, before that of {first} began at"
                     f" {clock(later.invoked)}"
                 )
-                return Explanation(symptoms.WRONG_ORDER, sentence, "Wrong order", brief), (
+                return Explanation(symptoms.WRONG_ORDER, description, "Wrong order", brief), (
                     add,
                     later,
                     read,
@@ -148,23 +165,31 @@ class _Changes:
         return None
 
 
-def _shows(symptom: str, name: str, read: Op, element: str, why: str, *others: Op) -> Proof:
+def _wrong_element_proof(
+    symptom: str, title: str, read: Op, element: str, reason: str, *others: Op
+) -> Proof:
     brief = f"process {read.process}'s read shows {element}"
-    sentence = f"{brief} at {clock_for((*others, read))(read.completed)}, but {why}"
-    return Explanation(symptom, sentence, name, brief, elements=(element,)), (*others, read)
+    description = f"{brief} at {time_formatter_for((*others, read))(read.completed)}, but {reason}"
+    return Explanation(symptom, description, title, brief, elements=(element,)), (*others, read)
 
 
-def _fork(earlier: Op, before: Sequence[str], read: Op, seen: Sequence[str]) -> Proof | None:
+def _incompatible_order_proof(
+    earlier: Op, before: Sequence[str], read: Op, seen: Sequence[str]
+) -> Proof | None:
     """Return a proof that neither of two lists is a prefix of the other."""
-    for place, (one, other) in enumerate(zip(before, seen, strict=False), start=1):
+    for position, (one, other) in enumerate(zip(before, seen, strict=False), start=1):
         if one != other:
             brief = (
-                f"process {read.process} read {other} at position {place}, where process"
+                f"process {read.process} read {other} at position {position}, where process"
                 f" {earlier.process} had read {one}"
             )
-            sentence = f"{brief}, but appends never change an element's position"
-            told = Explanation(
-                symptoms.WRONG_ORDER, sentence, "Incompatible orders", brief, elements=(one, other)
+            description = f"{brief}, but appends never change an element's position"
+            explanation = Explanation(
+                symptoms.WRONG_ORDER,
+                description,
+                "Incompatible orders",
+                brief,
+                elements=(one, other),
             )
-            return told, (earlier, read)
+            return explanation, (earlier, read)
     return None

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from hearsay.checker.linearizability.explanation.symptoms import FAILED_WRITE
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Acquire,
     Call,
     CompareAndSet,
@@ -23,9 +23,14 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.notation import Clock, describe_call, describe_outcome, describe_value
+from hearsay.histories.notation import (
+    TimeFormatter,
+    describe_call,
+    describe_outcome,
+    describe_value,
+)
 from hearsay.histories.op import Op
-from hearsay.histories.values import same
+from hearsay.histories.values import strict_equal
 
 
 class Explanation(NamedTuple):
@@ -33,8 +38,8 @@ class Explanation(NamedTuple):
 
     Attributes:
         symptom: One of ``symptoms``.
-        sentence: The full explanation.
-        name: The headline's first part ("Stale read"); empty if there is no headline.
+        description: The full explanation.
+        title: The headline's first part ("Stale read"); empty if there is no headline.
         brief: The headline's second part, which says who did what; empty likewise.
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
@@ -42,24 +47,24 @@ class Explanation(NamedTuple):
     """
 
     symptom: str
-    sentence: str
-    name: str = ""
+    description: str
+    title: str = ""
     brief: str = ""
     failed: tuple[Op, ...] = ()
     elements: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Acts:
+class OpDescriber:
     """Builds phrases that describe operations; ``clock`` formats the times in them."""
 
-    clock: Clock
+    clock: TimeFormatter
 
-    def saw(self, op: Op) -> str:
+    def timed_action(self, op: Op) -> str:
         """Describe what an op saw, and when it completed: ``process 4 read 7 at 1.204 s``."""
-        return f"{self.did(op)} at {self.clock(op.completed)}"
+        return f"{self.action(op)} at {self.clock(op.completed)}"
 
-    def did(self, op: Op) -> str:
+    def action(self, op: Op) -> str:
         """Describe what an op did: ``process 4 read 7``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
@@ -81,34 +86,34 @@ class Acts:
             case _:
                 return f"process {op.process}'s {describe_call(op.call)}"
 
-    def briefly(self, op: Op) -> str:
+    def brief_action(self, op: Op) -> str:
         """Describe what an op saw, for a headline: ``process 4 read 7`` (``found 7`` for a cas)."""
         if isinstance(op.call, CompareAndSet) and isinstance(op.outcome, Ok):
             return f"process {op.process} found {describe_seen(op)}"
-        return self.did(op)
+        return self.action(op)
 
-    def done(self, op: Op) -> str:
+    def past_action(self, op: Op) -> str:
         """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
         match op.call:
-            case CompareAndSet(expected=expected) if isinstance(op.outcome, Ok) and not same(
-                op.outcome.values[0], expected
-            ):
+            case CompareAndSet(expected=expected) if isinstance(
+                op.outcome, Ok
+            ) and not strict_equal(op.outcome.values[0], expected):
                 return f"process {op.process} had found {describe_seen(op)}"
             case Write(value=value) | CompareAndSet(replacement=value):
                 return f"{describe_value(value)} had been written"
             case Read():
                 return f"process {op.process} had read {describe_seen(op)}"
             case _:
-                return f"{self.attempt(op)} had finished"
+                return f"{self.noun_phrase(op)} had finished"
 
-    def attempt(self, op: Op) -> str:
+    def noun_phrase(self, op: Op) -> str:
         """Describe an op as a noun: ``process 2's write of 9``, ``process 3's read of 5``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
                 return f"process {op.process}'s read of {abridge(values[0])}"
             case Write(value=value), _:
                 return f"process {op.process}'s write of {describe_value(value)}"
-            case CompareAndSet(expected=expected), Ok(values=values) if not same(
+            case CompareAndSet(expected=expected), Ok(values=values) if not strict_equal(
                 values[0], expected
             ):
                 return (
@@ -127,7 +132,7 @@ class Acts:
 def describe_seen(op: Op) -> str:
     assert isinstance(op.outcome, Ok), "only an answered op has a value to describe"
     value: Value = op.outcome.values[0]
-    if value == UNTOLD and isinstance(op.call, CompareAndSet):
+    if value == UNREPORTED and isinstance(op.call, CompareAndSet):
         return f"a value other than {describe_value(op.call.expected)}"
     return describe_value(value)
 
@@ -138,16 +143,18 @@ def describe_found(op: Op) -> str:
     return describe_value(op.call.expected) if isinstance(op.call, CompareAndSet) else ""
 
 
-def of_unknown_outcome(op: Op) -> str:
+def unknown_outcome_suffix(op: Op) -> str:
     return " (its outcome unknown)" if isinstance(op.outcome, Indeterminate) else ""
 
 
-def explain_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Explanation:
+def explain_failed(
+    observation: str, brief: str, failed: Sequence[Op], describer: OpDescriber
+) -> Explanation:
     """Explain that an op saw a value that only the ``failed`` operations can have written.
 
     For example: "process 4 read 7 at 1.2 s, but the only write of that value was reported as
-    failed: process 2's write of 7 at 1.1 s". The argument ``saw`` is the part before the comma, and
-    ``briefly`` is its short form for the headline ("process 4 read 7").
+    failed: process 2's write of 7 at 1.1 s". The argument ``observation`` is the part before the comma, and
+    ``brief`` is its short form for the headline ("process 4 read 7").
     """
     first = failed[0]
     assert isinstance(first.outcome, Failed), "callers pass only failed operations"
@@ -156,19 +163,19 @@ def explain_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> 
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
     return Explanation(
         FAILED_WRITE,
-        f"{saw}, but {which} of that value was reported as failed{such} {acts.attempt(first)} at"
-        f" {acts.clock(first.invoked)}{reason}",
+        f"{observation}, but {which} of that value was reported as failed{such} {describer.noun_phrase(first)} at"
+        f" {describer.clock(first.invoked)}{reason}",
         "Failed write took effect",
-        f"{briefly}, although {acts.attempt(first)} had failed",
+        f"{brief}, although {describer.noun_phrase(first)} had failed",
         tuple(failed),
     )
 
 
-def noun(call: Call) -> str:
+def call_noun(call: Call) -> str:
     return "read" if isinstance(call, Read) else "cas"
 
 
-def describe_installed(call: Call) -> str:
+def describe_written(call: Call) -> str:
     value: Scalar
     match call:
         case Write(value=value) | CompareAndSet(replacement=value):

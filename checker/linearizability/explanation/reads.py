@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.engines import find
+from hearsay.checker.linearizability.engines import run_search
 from hearsay.checker.linearizability.explanation.phrases import (
-    Acts,
+    OpDescriber,
+    call_noun,
     describe_found,
     describe_seen,
-    noun,
-    of_unknown_outcome,
+    unknown_outcome_suffix,
 )
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.model import Model, ValueModel
@@ -35,70 +35,74 @@ have brought 3 back. With more candidates than this, no such explanation is give
 """
 
 
-def tell_of_returns(
-    evidence: Sequence[Op], accused: Op, model: ValueModel, acts: Acts, budget: Budget
+def explain_old_value(
+    evidence: Sequence[Op], culprit: Op, model: ValueModel, describer: OpDescriber, budget: Budget
 ) -> str | None:
-    """Explain that the op ``accused`` saw an overwritten value that nothing can have restored.
+    """Explain that the op ``culprit`` saw an overwritten value that nothing can have restored.
 
     Return None unless each op that may have restored the value can be ruled out separately.
 
     Args:
         evidence: A non-linearizable subset of the ops, with every write that they may have read.
         model: Tells which value each operation writes or sees.
-        acts: Describes operations.
+        describer: Describes operations.
         budget: Limits the search that rules out one write; each write gets its own search.
     """
-    answer = answer_of(accused)
-    if answer is None or model.needs(accused.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
+    answer = answer_of(culprit)
+    if answer is None or model.needs(culprit.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
         return None
-    return _Return(evidence, model, acts, budget, accused).explain()
+    return _OldValueExplainer(evidence, model, describer, budget, culprit).explain()
 
 
 @dataclass(frozen=True, slots=True)
-class _Return:
-    """Builds the explanation that an op (``seer``) saw a value that was overwritten for good."""
+class _OldValueExplainer:
+    """Builds the explanation that an op (``reader``) saw a value that was overwritten for good."""
 
     evidence: Sequence[Op]
     model: ValueModel
-    acts: Acts
+    describer: OpDescriber
     budget: Budget
-    seer: Op
+    reader: Op
 
     def explain(self) -> str | None:
-        other = self._other()
+        other = self._last_conflicting_op()
         sources = [
             op
             for op in self.evidence
-            if op is not self.seer
-            and op.invoked <= self.seer.completed
+            if op is not self.reader
+            and op.invoked <= self.reader.completed
             and not isinstance(op.outcome, Failed)
-            and self.model.installs(op.call, answer_of(op)) == self._wanted
+            and self.model.installs(op.call, answer_of(op)) == self._value_read
         ]
         if other is None or not sources:
             return None
-        over = [op for op in sources if precedes(op, other)]
+        finished = [op for op in sources if precedes(op, other)]
         late = [op for op in sources if not precedes(op, other)]
         if not late or len(late) > _SOURCES_MAX:
             return None
-        reasons = [self._reason(op, other) for op in late]
+        reasons = [self._rule_out(op, other) for op in late]
         if None in reasons:
             return None
-        if over:
-            last = max(over, key=lambda op: op.completed)
-            what = self.acts.attempt(last) if len(over) == 1 else "every other write of that value"
-            reasons.insert(0, f"{what} had finished by {self.acts.clock(last.completed)}")
+        if finished:
+            last = max(finished, key=lambda op: op.completed)
+            what = (
+                self.describer.noun_phrase(last)
+                if len(finished) == 1
+                else "every other write of that value"
+            )
+            reasons.insert(0, f"{what} had finished by {self.describer.clock(last.completed)}")
         return (
-            f"{self.acts.saw(self.seer)}, although {self.acts.attempt(other)} had finished at "
-            f"{self.acts.clock(other.completed)}, before the {noun(self.seer.call)} began, and "
-            f"no write can have restored {describe_seen(self.seer)}: "
+            f"{self.describer.timed_action(self.reader)}, although {self.describer.noun_phrase(other)} had finished at "
+            f"{self.describer.clock(other.completed)}, before the {call_noun(self.reader.call)} began, and "
+            f"no write can have restored {describe_seen(self.reader)}: "
             f"{'; '.join(filter(None, reasons))}"
         )
 
     @property
-    def _wanted(self) -> object:
-        return self.model.needs(self.seer.call, answer_of(self.seer))
+    def _value_read(self) -> object:
+        return self.model.needs(self.reader.call, answer_of(self.reader))
 
-    def _other(self) -> Op | None:
+    def _last_conflicting_op(self) -> Op | None:
         """Return the latest op that shows that the value seen by ``self.seer`` was gone, or None.
 
         Such an op saw or wrote another value, and ended before ``self.seer`` began.
@@ -107,25 +111,25 @@ class _Return:
             op
             for op in self.evidence
             if isinstance(op.outcome, Ok)
-            and precedes(op, self.seer)
-            and self._there(op) not in (None, self._wanted)
+            and precedes(op, self.reader)
+            and self._value_after(op) not in (None, self._value_read)
         ]
         return max(before, key=lambda op: (op.invoked, op.index), default=None)
 
-    def _there(self, op: Op) -> object:
+    def _value_after(self, op: Op) -> object:
         """Return the value that ``op`` left in the register, whether it wrote or only saw it."""
         installed = self.model.installs(op.call, answer_of(op))
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 
-    def _reason(self, source: Op, other: Op) -> str | None:
+    def _rule_out(self, source: Op, other: Op) -> str | None:
         """Say why the write ``source`` cannot have taken effect after ``other``; None if unsure."""
         late = replace_fields(
             source,
             invoked=max(source.invoked, other.invoked),
-            completed=min(source.completed, self.seer.completed),
-            outcome=_certain(source),
+            completed=min(source.completed, self.reader.completed),
+            outcome=_successful_outcome(source),
         )
-        rest = [late if op is source else op for op in self.evidence if op is not self.seer]
+        rest = [late if op is source else op for op in self.evidence if op is not self.reader]
         rest.sort(key=lambda op: op.invoked)
         # Give every op its own process: ``late`` may overlap the next op of its process.
         moved = [
@@ -133,22 +137,22 @@ class _Return:
             for index, op in enumerate(rest)
         ]
         model: Model[object] = self.model  # type: ignore[assignment]  # every value model is one
-        found, _ = find(moved, model, self.budget, looks_ahead=False)
+        found, _ = run_search(moved, model, self.budget, looks_ahead=False)
         if not isinstance(found, SearchCounterexample):
             return None
-        which = f"{self.acts.attempt(source)}{of_unknown_outcome(source)}"
+        which = f"{self.describer.noun_phrase(source)}{unknown_outcome_suffix(source)}"
         counterexample = rest[found.op.index]
         if counterexample is late:
             return (
                 f"{which} needed the value {describe_found(source)}, which was overwritten by then"
             )
-        what = f"{self.acts.did(counterexample)} at {self.acts.clock(counterexample.completed)}"
-        if self.model.needs(counterexample.call, answer_of(counterexample)) == self._wanted:
+        what = f"{self.describer.action(counterexample)} at {self.describer.clock(counterexample.completed)}"
+        if self.model.needs(counterexample.call, answer_of(counterexample)) == self._value_read:
             return f"{which} must have taken effect earlier, to explain why {what}"
         return f"{which} cannot have restored the value, or it would be impossible that {what}"
 
 
-def _certain(op: Op) -> Ok:
+def _successful_outcome(op: Op) -> Ok:
     """Return the outcome that a write or compare-and-set has if it installed its value."""
     if isinstance(op.outcome, Ok):
         return op.outcome

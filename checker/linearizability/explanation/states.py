@@ -16,7 +16,7 @@ from typing import Any, Final
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.linearizability.answer import Undecided
-from hearsay.checker.linearizability.engines import find
+from hearsay.checker.linearizability.engines import run_search
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
@@ -31,55 +31,60 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_call, describe_key, describe_outcome
+from hearsay.histories.notation import (
+    describe_call,
+    describe_key,
+    describe_outcome,
+    time_formatter_for,
+)
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
-from hearsay.histories.quantities import by_number, format_count
+from hearsay.histories.quantities import format_count, natural_key
 
-_OPEN: Final = Indeterminate("its answer is not needed")
+_INDETERMINATE: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000
 _SEARCHES_MAX: Final = 40
 _ANSWERS_MAX: Final = 5
-_TEXT_MAX: Final = 200
+_TEXT_CHARS_MAX: Final = 200
 
 
 def explain_by_states(
     key: str, part: History, found: SearchCounterexample, model: Model[Any], budget: Budget
 ) -> Anomaly:
     """Build the ``Anomaly`` of an object whose operations, ``part``, a search has refuted."""
-    first, _ = find(part.ops, model, budget, traced=True, looks_ahead=False)
+    first, _ = run_search(part.ops, model, budget, traced=True, looks_ahead=False)
     where = f" on {describe_key(key)}" if key else ""
     if not isinstance(first, SearchCounterexample) or not first.dead_ends:
         return Anomaly(
             kind=KIND,
-            symptom=symptoms.impossible(found.op),
+            symptom=symptoms.impossible_symptom(found.op),
             source=SOURCE,
             evidence=tuple(sorted(op.index for op in (*_overlapping(part, found.op), found.op))),
             explanation=f"no order of the operations{where} explains all their answers; the"
-            f" search for one ended at {_briefly(found.op)}",
+            f" search for one ended at {_describe_briefly(found.op)}",
             details=(NOT_MINIMAL,),
             given="all other operations",
             culprit=found.op.index,
         )
     culprit = first.op
     ends = sorted(first.dead_ends, key=lambda end: (_distance(end, culprit), -len(end.order)))
-    first = replace(first, dead_ends=tuple(map(_shortened, ends)))
+    first = replace(first, dead_ends=tuple(map(_truncate_dead_end, ends)))
     end = first.dead_ends[0]
-    rivals, is_minimal = _rivals(part, culprit, model, budget)
+    conflicting, is_minimal = _conflicting_ops(part, culprit, model, budget)
     cause = _cause([part.op(index) for index in end.order], culprit, model)
-    evidence = {op.index: op for op in (*cause, *rivals, culprit)}
-    clock = clock_for(evidence.values())
-    given = f"given {' and '.join(map(_briefly, rivals))}, " if rivals else ""
-    why = given + _instead(first)
+    evidence = {op.index: op for op in (*cause, *conflicting, culprit)}
+    clock = time_formatter_for(evidence.values())
+    given = f"given {' and '.join(map(_describe_briefly, conflicting))}, " if conflicting else ""
+    reason = given + _describe_expected(first)
     return Anomaly(
         kind=KIND,
-        symptom=symptoms.impossible(culprit),
+        symptom=symptoms.impossible_symptom(culprit),
         source=SOURCE,
         evidence=tuple(sorted(evidence)),
-        headline=f"Impossible answer{where}: {_briefly(culprit)}",
-        why=why,
+        headline=f"Impossible answer{where}: {_describe_briefly(culprit)}",
+        why=reason,
         explanation=(
-            f"{f'key {describe_key(key)}: ' if key else ''}{_briefly(culprit)} between"
-            f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {why}"
+            f"{f'key {describe_key(key)}: ' if key else ''}{_describe_briefly(culprit)} between"
+            f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {reason}"
         ),
         details=(*(() if is_minimal else (NOT_MINIMAL,)), *prefix_lines(part, first, clock)),
         given="the answers before them",
@@ -88,22 +93,24 @@ def explain_by_states(
     )
 
 
-def _instead(found: SearchCounterexample) -> str:
+def _describe_expected(found: SearchCounterexample) -> str:
     """Say what the model allows in the possible states, in place of the impossible answer."""
     ends, outcome = found.dead_ends, found.op.outcome
     assert isinstance(outcome, Ok)
-    if not (found.all_ends and all(end.answer for end in ends)):
+    if not (found.has_all_dead_ends and all(end.answer for end in ends)):
         which = (
-            "the only possible state" if found.all_ends and len(ends) == 1 else "the possible state"
+            "the only possible state"
+            if found.has_all_dead_ends and len(ends) == 1
+            else "the possible state"
         )
         others = f"; it does not fit {format_count(len(ends) - 1, 'other state')} either"
         return f"in {which} {ends[0].state}: {ends[0].reason}{others if ends[1:] else ''}"
-    answers = sorted({_cut(end.answer) for end in ends}, key=by_number)
+    answers = sorted({_truncate(end.answer) for end in ends}, key=natural_key)
     if len(answers) > _ANSWERS_MAX:
         answers[_ANSWERS_MAX - 1 :] = [f"one of {len(answers) - _ANSWERS_MAX + 1} others"]
-    either = " or ".join(filter(None, (", ".join(answers[:-1]), answers[-1])))
-    was = _cut(" ".join(map(abridge, outcome.values))) or "empty"
-    return f"the model would answer {either}, but the answer was {was}"
+    expected = " or ".join(filter(None, (", ".join(answers[:-1]), answers[-1])))
+    actual = _truncate(" ".join(map(abridge, outcome.values))) or "empty"
+    return f"the model would answer {expected}, but the answer was {actual}"
 
 
 def _overlapping(part: History, culprit: Op) -> list[Op]:
@@ -117,34 +124,36 @@ def _overlapping(part: History, culprit: Op) -> list[Op]:
     ]
 
 
-def _rivals(
+def _conflicting_ops(
     part: History, culprit: Op, model: Model[Any], budget: Budget
 ) -> tuple[tuple[Op, ...], bool]:
     """Return the concurrent answers that make ``culprit`` impossible, and whether none is spare."""
     overlapping = _overlapping(part, culprit)
     begun = [op for op in part.ops if op.invoked <= culprit.completed]
-    spare = max(op.process for op in begun) + 1
+    unused_process = max(op.process for op in begun) + 1
     budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
     decided: list[bool] = []
 
     @cache
-    def suffice(kept: tuple[Op, ...]) -> bool:
+    def still_fails(kept: tuple[Op, ...]) -> bool:
         if len(decided) >= _SEARCHES_MAX or budget.deadline():
             decided.append(False)
             return False
-        opened = {op.index for op in overlapping} - {op.index for op in kept}
+        indeterminate = {op.index for op in overlapping} - {op.index for op in kept}
         ops = [
-            replace_fields(op, outcome=_OPEN, completed=FOREVER, process=spare + op.index)
-            if op.index in opened
+            replace_fields(
+                op, outcome=_INDETERMINATE, completed=FOREVER, process=unused_process + op.index
+            )
+            if op.index in indeterminate
             else op
             for op in begun
         ]
-        found, _ = find(ops, model, budget, traced=True, looks_ahead=False)
+        found, _ = run_search(ops, model, budget, traced=True, looks_ahead=False)
         decided.append(not isinstance(found, Undecided))
         # An answer that comes later may need operations that were cut off.
         return isinstance(found, SearchCounterexample) and found.op.index == culprit.index
 
-    return ddmin(overlapping, suffice), all(decided)
+    return ddmin(overlapping, still_fails), all(decided)
 
 
 def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...]:
@@ -168,20 +177,20 @@ def _distance(end: DeadEnd, culprit: Op) -> int:
     return len({*re.findall(r"\w+", end.reason)} ^ {*re.findall(r"\w+", answer)})
 
 
-def _shortened(end: DeadEnd) -> DeadEnd:
-    return replace(end, state=_cut(end.state), reason=_cut(end.reason))
+def _truncate_dead_end(end: DeadEnd) -> DeadEnd:
+    return replace(end, state=_truncate(end.state), reason=_truncate(end.reason))
 
 
-def _briefly(op: Op) -> str:
+def _describe_briefly(op: Op) -> str:
     outcome = (
         describe_outcome(op.call, op.outcome, abridge)
         if isinstance(op.outcome, Ok)
         else "(of unknown outcome)"
     )
     answer = f" {outcome}" if outcome.startswith(("->", "(")) else ""
-    return _cut(f"process {op.process}'s {describe_call(op.call)}{answer}")
+    return _truncate(f"process {op.process}'s {describe_call(op.call)}{answer}")
 
 
-def _cut(text: str) -> str:
-    half = _TEXT_MAX // 2
-    return text if len(text) <= _TEXT_MAX else f"{text[:half]} ... {text[-half:]}"
+def _truncate(text: str) -> str:
+    half = _TEXT_CHARS_MAX // 2
+    return text if len(text) <= _TEXT_CHARS_MAX else f"{text[:half]} ... {text[-half:]}"

@@ -27,7 +27,7 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, answer_of
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 LOST_WRITE: Final = "lost-write"
 """An answer misses a write that had taken effect, and that write seems to be gone."""
@@ -41,25 +41,25 @@ DUPLICATE: Final = "duplicate-element"
 WRONG_ORDER: Final = "wrong-order"
 TWO_HOLDERS: Final = "two-holders"
 
-_MISSES_FOR_A_LOSS: Final = 2
+_LOSS_MISSES_MIN: Final = 2
 
 
-def impossible(culprit: Op) -> str:
+def impossible_symptom(culprit: Op) -> str:
     """Return the symptom of an answer of which nothing is known but that it is wrong."""
     return f"impossible-{function_of(culprit.call)}"
 
 
-class Miss(NamedTuple):
-    """An ``answer`` on ``key`` that misses ``write``, which had taken effect by ``written``."""
+class MissedWrite(NamedTuple):
+    """An ``answer`` on ``key`` that misses ``write``, which had taken effect by ``written_ns``."""
 
     key: str
     write: Op
-    written: int
+    written_ns: int
     answer: Op
     is_seen_again: bool
 
 
-class Misses:
+class MissedWrites:
     """Tells stale reads from lost writes, by all the misses in ``parts``: keys of ``history``.
 
     One key often cannot tell, since its next write replaces the missed one.
@@ -68,12 +68,16 @@ class Misses:
     def __init__(
         self, history: History, parts: Iterable[tuple[str, History]], model: Model[Any]
     ) -> None:
-        ending = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+        crash_effects = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
         self._crashes = [
-            fault for fault in history.effective_faults if effects_of(fault.kind) & ending
+            fault for fault in history.effective_faults if effects_of(fault.kind) & crash_effects
         ]
-        misses_in = partial(_outdated, model=model) if isinstance(model, CasRegister) else _missing
-        self._misses: list[Miss] = []
+        misses_in = (
+            partial(_register_misses, model=model)
+            if isinstance(model, CasRegister)
+            else _collection_misses
+        )
+        self._misses: list[MissedWrite] = []
         for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):
             self._misses.append(miss)
             if miss.is_seen_again and not self._crashes:
@@ -82,82 +86,90 @@ class Misses:
     def are_stale_reads(self) -> bool:
         """Return whether a missed write shows up again, or there is one miss only and no crash."""
         return any(miss.is_seen_again for miss in self._misses) or (
-            len(self._misses) < _MISSES_FOR_A_LOSS and not self._crashes
+            len(self._misses) < _LOSS_MISSES_MIN and not self._crashes
         )
 
-    def lost_in_a_crash(self) -> Miss | None:
+    def lost_in_a_crash(self) -> MissedWrite | None:
         """Return a miss of a write from before a crash, if there are several and none is back."""
         for crash in self._crashes:
             across = [
                 miss
                 for miss in self._misses
-                if miss.written <= crash.began and crash.ended <= miss.answer.completed
+                if miss.written_ns <= crash.began and crash.ended <= miss.answer.completed
             ]
-            if len(across) >= _MISSES_FOR_A_LOSS and not any(miss.is_seen_again for miss in across):
+            if len(across) >= _LOSS_MISSES_MIN and not any(miss.is_seen_again for miss in across):
                 return across[0]
         return None
 
 
-def _outdated(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable[Miss]:
+def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable[MissedWrite]:
     """Return a miss for each write that was seen too late.
 
     If a value is written more than once, an answer is taken to show its latest write.
     """
     writes: list[Op] = []
-    places: dict[Hashable, list[int]] = defaultdict(list)
+    write_indices: dict[Hashable, list[int]] = defaultdict(list)
     for op in ops:
         value = model.installs(op.call, answer_of(op))
         if value is not None and not isinstance(op.outcome, Failed):
-            places[value].append(len(writes))
+            write_indices[value].append(len(writes))
             writes.append(op)
     times = [write.invoked for write in writes]
     # The last place, -1, stands for the initial value.
-    written_by = [op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes] + [-1]
+    written_by_ns = [op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes] + [
+        -1
+    ]
     seen: list[tuple[Op, int]] = []
     for op in ops:
         if isinstance(op.outcome, Ok) and (value := model.needs(op.call, op.outcome)) is not None:
-            sources = places[value][
-                : bisect_right(places[value], op.completed, key=times.__getitem__)
+            sources = write_indices[value][
+                : bisect_right(write_indices[value], op.completed, key=times.__getitem__)
             ]
             source = next((k for k in reversed(sources) if writes[k] is not op), -1)
             if source >= 0 or value == model.initial:
                 seen.append((op, source))
-                written_by[source] = min(written_by[source], op.completed)
+                written_by_ns[source] = min(written_by_ns[source], op.completed)
     last_seen = {source: op.invoked for op, source in seen}
     # For each write, the time by which it or one that began later had certainly taken effect.
-    replaced_by = list(accumulate([FOREVER, *reversed(written_by[:-1])], min))[::-1]
-    misses: dict[int, Miss] = {}
+    replaced_by_ns = list(accumulate([FOREVER, *reversed(written_by_ns[:-1])], min))[::-1]
+    misses: dict[int, MissedWrite] = {}
     for op, old in seen:
-        newer = bisect_right(times, written_by[old])
-        if replaced_by[newer] < op.invoked and not (old in misses and misses[old].is_seen_again):
+        newer = bisect_right(times, written_by_ns[old])
+        if replaced_by_ns[newer] < op.invoked and not (old in misses and misses[old].is_seen_again):
             begun = range(newer, bisect_right(times, op.invoked))
-            missed = [k for k in begun if written_by[k] < op.invoked]
-            is_back = any(last_seen.get(k, -1) > op.completed for k in missed)
-            if is_back or old not in misses:
-                misses[old] = Miss(key, writes[missed[0]], written_by[missed[0]], op, is_back)
+            missed = [k for k in begun if written_by_ns[k] < op.invoked]
+            reappears = any(last_seen.get(k, -1) > op.completed for k in missed)
+            if reappears or old not in misses:
+                misses[old] = MissedWrite(
+                    key, writes[missed[0]], written_by_ns[missed[0]], op, reappears
+                )
     return misses.values()
 
 
-def _missing(key: str, ops: Sequence[Op]) -> Iterator[Miss]:
+def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
     """Yield the oldest elements that each read of a set or list misses, and all that come back."""
     additions: dict[Hashable, Op] = {}
-    added_by: dict[Hashable, int] = {}
+    added_by_ns: dict[Hashable, int] = {}
     missed_by: dict[Hashable, Op] = {}
     for op in ops:
         match op.call, op.outcome:
             case Add(element=element) | Append(element=element), outcome:
-                additions.setdefault(identity(element), op)
+                additions.setdefault(value_key(element), op)
                 if isinstance(outcome, Ok):
-                    added_by.setdefault(identity(element), op.completed)
+                    added_by_ns.setdefault(value_key(element), op.completed)
             case Read(), Ok(values=((tuple() | None) as elements,)):
-                shown = additions.keys() & map(identity, elements or ())
+                shown = additions.keys() & map(value_key, elements or ())
                 for name in missed_by.keys() & shown:
                     if missed_by[name].completed < op.invoked:
-                        yield Miss(key, additions[name], added_by[name], missed_by.pop(name), True)
-                lacking = [name for name in added_by.keys() - shown if added_by[name] < op.invoked]
-                for name in nsmallest(_MISSES_FOR_A_LOSS, lacking, key=added_by.__getitem__):
-                    yield Miss(key, additions[name], added_by[name], op, False)
+                        yield MissedWrite(
+                            key, additions[name], added_by_ns[name], missed_by.pop(name), True
+                        )
+                lacking = [
+                    name for name in added_by_ns.keys() - shown if added_by_ns[name] < op.invoked
+                ]
+                for name in nsmallest(_LOSS_MISSES_MIN, lacking, key=added_by_ns.__getitem__):
+                    yield MissedWrite(key, additions[name], added_by_ns[name], op, False)
                 missed_by |= dict.fromkeys(lacking - missed_by.keys(), op)
-                added_by |= dict.fromkeys(shown - added_by.keys(), op.completed)
+                added_by_ns |= dict.fromkeys(shown - added_by_ns.keys(), op.completed)
             case _:
                 pass

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.checker.linearizability.explanation import symptoms
-from hearsay.checker.linearizability.explanation.phrases import Acts, Explanation
+from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
 from hearsay.checker.models.text import text_of
 from hearsay.histories.call import (
     Append,
@@ -15,14 +15,14 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.notation import (
-    Clock,
+    TimeFormatter,
     describe_value,
 )
 from hearsay.histories.op import Op
 
 
-def tell_of_texts(
-    ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: Clock
+def explain_stale_text(
+    ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: TimeFormatter
 ) -> tuple[Explanation, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
@@ -40,7 +40,7 @@ def tell_of_texts(
         return None
     if (text := text_of(read.outcome)) is None:
         return None
-    beginnings = [
+    prefix_writes = [
         op
         for op in ops
         if isinstance(op.call, Write)
@@ -51,21 +51,21 @@ def tell_of_texts(
     for change in evidence:
         match change.call, change.outcome:
             case Append(element=str() as piece), Ok() if piece not in text:
-                did = "appended"
+                verb = "appended"
             case Write(value=str() as piece), Ok() if not text.startswith(piece):
-                did = "written"
+                verb = "written"
             case _:
                 continue
-        is_newer = all(write.completed < change.invoked for write in beginnings)
+        is_newer = all(write.completed < change.invoked for write in prefix_writes)
         if is_newer and change.completed < read.invoked:
-            missed = f"{describe_value(piece)}, which process {change.process} had {did}"
+            missed = f"{describe_value(piece)}, which process {change.process} had {verb}"
             explanation = Explanation(
                 symptoms.STALE_READ,
-                f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
+                f"{OpDescriber(clock).timed_action(read)} and missed {missed}; that change had finished at"
                 f" {clock(change.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Stale read",
                 f"process {read.process} missed {missed}",
             )
-            return explanation, [*beginnings[-1:], change, read]
+            return explanation, [*prefix_writes[-1:], change, read]
     return None

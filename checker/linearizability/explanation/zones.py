@@ -39,15 +39,15 @@ class Zone:
     last: Op
 
     @property
-    def begun_by(self) -> Nanos:
+    def latest_start(self) -> Nanos:
         return _START if self.first is None else self.first.completed
 
     @property
-    def not_ended_at(self) -> Nanos:
+    def earliest_end(self) -> Nanos:
         return self.last.invoked
 
 
-def conflict(
+def conflicting_zones(
     ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel
 ) -> tuple[Zone, Zone] | None:
     """Return two zones of the evidence that would each have to precede the other, or None.
@@ -66,9 +66,9 @@ def conflict(
         for other in zones:
             if (
                 one is not other
-                and one.begun_by < one.not_ended_at
-                and one.begun_by < other.not_ended_at
-                and other.begun_by < one.not_ended_at
+                and one.latest_start < one.earliest_end
+                and one.latest_start < other.earliest_end
+                and other.latest_start < one.earliest_end
             ):
                 return one, other
     return None
@@ -83,20 +83,20 @@ def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list
     seen = {model.needs(op.call, op.outcome) for op in evidence if isinstance(op.outcome, Ok)}
     for op in evidence:
         found = model.needs(op.call, answer_of(op))
-        left = model.installs(op.call, answer_of(op))
+        written = model.installs(op.call, answer_of(op))
         # An indeterminate op happened if somebody saw the value that only this op installs.
         happened = isinstance(op.outcome, Ok) or (
-            not isinstance(op.outcome, Failed) and left in seen and installed[left] == 1
+            not isinstance(op.outcome, Failed) and written in seen and installed[written] == 1
         )
-        mine = [
+        op_chains = [
             chains.setdefault(value, [value])
-            for value in (found, left)
+            for value in (found, written)
             if happened and value is not None and installed[value] == 1
         ]
-        if len(mine) == 2 and mine[0] is not mine[1]:
-            mine[0].extend(mine[1])
-            for value in mine[1]:
-                chains[value] = mine[0]
+        if len(op_chains) == 2 and op_chains[0] is not op_chains[1]:
+            op_chains[0].extend(op_chains[1])
+            for value in op_chains[1]:
+                chains[value] = op_chains[0]
     distinct = {id(chain): chain for chain in chains.values()}
     return [
         zone

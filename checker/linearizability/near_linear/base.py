@@ -11,12 +11,12 @@ import numpy as np
 from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.histories.call import Scalar, Value
 from hearsay.histories.columns import FUNCTIONS, Columns, Int64s
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 OK, FAILED, UNKNOWN = range(3)
 """Outcomes of operations, numbered as in ``hearsay.histories.columns.OUTCOMES``."""
 
-START: Final = -(2**63)
+MIN_TIME: Final = -(2**63)
 """A time before all others."""
 
 
@@ -78,8 +78,8 @@ class Rows:
             row = np.argsort(columns.invoked, kind="stable")
         if count > 1:
             # Numpy sorts 16-bit numbers by radix, which is faster.
-            narrow = np.uint16 if count <= 2**16 else np.int32
-            row = row[np.argsort(columns.key[row].astype(narrow), kind="stable")]
+            key_dtype = np.uint16 if count <= 2**16 else np.int32
+            row = row[np.argsort(columns.key[row].astype(key_dtype), kind="stable")]
         sizes = np.bincount(columns.key, minlength=count)
         rows = cls(
             row=row,
@@ -87,18 +87,18 @@ class Rows:
             values=columns.values,
             **{name: getattr(columns, name).astype(np.int64) for name in _PER_ROW},
         )
-        return rows if count == 1 and sorted_already else rows._taken(row)
+        return rows if count == 1 and sorted_already else rows._take(row)
 
     @property
-    def keys(self) -> int:
+    def key_count(self) -> int:
         return self.starts.size - 1
 
     def span(self, key: int) -> tuple[int, int]:
         return int(self.starts[key]), int(self.starts[key + 1])
 
-    def only(self, positions: Int64s, starts: Int64s) -> Rows:
+    def select(self, positions: Int64s, starts: Int64s) -> Rows:
         """Return the ops at ``positions``; ``starts`` must give each key's first row among them."""
-        return replace(self._taken(positions), row=self.row[positions], starts=starts)
+        return replace(self._take(positions), row=self.row[positions], starts=starts)
 
     def kinds(self, *names: str) -> Int64s:
         """Return, for each row, the index in ``names`` of its function; -1 if it is not listed."""
@@ -107,13 +107,13 @@ class Rows:
             table[FUNCTIONS.index(name)] = kind
         return table[self.f]
 
-    def number_of(self, value: Scalar) -> int:
+    def value_index(self, value: Scalar) -> int:
         """Return the index of ``value`` in ``self.values``; -2 if absent (-1 means "no value").
 
         Cost: O(values).
         """
         # ``index`` finds what is equal, and 1 == True == 1.0: compare types as well.
-        wanted = identity(value)
+        wanted = value_key(value)
         start = 0
         values = self.values
         while True:
@@ -121,11 +121,11 @@ class Rows:
                 found = values.index(value, start)
             except ValueError:
                 return -2
-            if identity(values[found]) == wanted:
+            if value_key(values[found]) == wanted:
                 return found
             start = found + 1
 
-    def _taken(self, positions: Int64s) -> Rows:
+    def _take(self, positions: Int64s) -> Rows:
         return replace(self, **{name: getattr(self, name)[positions] for name in _PER_ROW})
 
 
@@ -152,6 +152,6 @@ def counterexample_of(evidence: set[int], core: Sequence[int], hint: str) -> Pat
     )
 
 
-def each_once(numbers: Int64s) -> Int64s:
+def unique_indices(numbers: Int64s) -> Int64s:
     """Return the distinct ``numbers``, ascending. The caller must ensure that none is negative."""
     return np.flatnonzero(np.bincount(numbers))

@@ -10,7 +10,7 @@ from typing import Final
 
 from hearsay.checker.linearizability.answer import Answer, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.linearizability.near_linear.judge import Algorithm, judge
+from hearsay.checker.linearizability.near_linear.judge import Algorithm, run_algorithm
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Columns
 
@@ -61,7 +61,7 @@ def dispatch_all(
     if algorithm is None:
         reason = f"no near-linear algorithm for a {model_name} with this initial value"
         return (Undecided(reason=reason),) * max(len(columns.keys), 1)
-    return judge(columns, algorithm)
+    return run_algorithm(columns, algorithm)
 
 
 def _algorithm(model_name: str, initial: Scalar) -> Algorithm | None:
@@ -75,10 +75,10 @@ def _algorithm(model_name: str, initial: Scalar) -> Algorithm | None:
 
             return lambda rows: decide_keys(rows, permits=initial or 1)
         case "owned-mutex" | "reentrant-mutex" | "fenced-mutex", None:
-            from hearsay.checker.linearizability.near_linear.locks import Lock, decide_keys
+            from hearsay.checker.linearizability.near_linear.locks import LockKind, decide_keys
 
-            locks = {"reentrant-mutex": Lock.REENTRANT, "fenced-mutex": Lock.FENCED}
-            lock = locks.get(model_name, Lock.PERMITS)
+            locks = {"reentrant-mutex": LockKind.REENTRANT, "fenced-mutex": LockKind.FENCED}
+            lock = locks.get(model_name, LockKind.PERMITS)
             return lambda rows: decide_keys(rows, lock)
         case "list-append", None:
             from hearsay.checker.linearizability.near_linear import lists

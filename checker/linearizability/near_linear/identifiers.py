@@ -30,17 +30,17 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     Cost: O(n log n).
     """
     kind = rows.kinds(*_CALLS)
-    return [_decide_key(rows, kind, *rows.span(key)) for key in range(rows.keys)]
+    return [_decide_key(rows, kind, *rows.span(key)) for key in range(rows.key_count)]
 
 
 def _decide_key(rows: Rows, kind: Int64s, low: int, high: int) -> Answer[PatternCounterexample]:
     if np.any((kind[low:high] < 0) & (rows.outcome[low:high] != FAILED)):
         return Undecided(reason="the history has an operation that does not ask for an identifier")
     answered = low + np.flatnonzero(rows.outcome[low:high] == OK)
-    given = rows.result[answered]
-    order = np.argsort(given, kind="stable")
-    again = np.flatnonzero(np.diff(given[order]) == 0)
-    if again.size:
-        core = answered[order[again[0] : again[0] + 2]].tolist()
+    ids = rows.result[answered]
+    order = np.argsort(ids, kind="stable")
+    duplicates = np.flatnonzero(np.diff(ids[order]) == 0)
+    if duplicates.size:
+        core = answered[order[duplicates[0] : duplicates[0] + 2]].tolist()
         return counterexample_of(set(), core, "both got the same identifier")
     return Linearizable(lambda: answered)

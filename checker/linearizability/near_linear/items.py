@@ -18,7 +18,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import ascending
+from hearsay.checker.kernels.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -42,23 +42,34 @@ PUT_FROM. The item must be in the container strictly between PUT_BY and TAKE_FRO
 FOREVER if the item was never taken.
 """
 
-FINE, PHANTOM, TAKEN_TWICE, EARLY, AMBIGUOUS, FOREIGN, ORDER, EMPTY, UNTAKEN, SEARCH = range(10)
+(
+    VALID,
+    NEVER_PUT,
+    TAKEN_TWICE,
+    TAKEN_EARLY,
+    AMBIGUOUS,
+    UNSUPPORTED,
+    WRONG_ORDER,
+    FALSE_EMPTY,
+    SKIPPED,
+    NEEDS_SEARCH,
+) = range(10)
 """The result codes of checking one queue, stack or priority queue.
 
-FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided; ``REASONS``
+FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided; ``UNDECIDED_REASONS``
 says why. The others are violations: see ``HINTS``, and for ORDER (items left in the wrong order),
 EMPTY (wrongly found empty) and UNTAKEN (an item was skipped), the module of each data type.
 """
 
-REASONS: Final = {
+UNDECIDED_REASONS: Final = {
     AMBIGUOUS: "cannot tell which enqueue a dequeued item came from: several had that value",
-    FOREIGN: "the history has an operation other than enqueue and dequeue",
-    SEARCH: "the verdict depends on which items the indeterminate dequeues took",
+    UNSUPPORTED: "the history has an operation other than enqueue and dequeue",
+    NEEDS_SEARCH: "the verdict depends on which items the indeterminate dequeues took",
 }
 HINTS: Final = {
-    PHANTOM: "the item that was taken had never been added",
+    NEVER_PUT: "the item that was taken had never been added",
     TAKEN_TWICE: "an item was added only once, but taken twice",
-    EARLY: "the item was taken before it was put in",
+    TAKEN_EARLY: "the item was taken before it was put in",
 }
 
 CALLS: Final = ("enqueue", "dequeue")
@@ -66,85 +77,85 @@ _PUT_CALL, _TAKE_CALL = range(2)
 
 
 @jit
-def pair(  # type: ignore[no-untyped-def]
+def match_items(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, result,
-    maker, taker, items, empties, unsure, named,
+    putter, taker, items, empty_takes, indeterminate_takes, culprits,
 ):  # fmt: skip
     """Match each enqueue (put) in the rows ``low:high`` with the dequeue (take) of the same item.
 
-    Fill ``items`` in the order of the puts, ``empties`` with the takes that found nothing, and
-    ``unsure`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
-    took, since they need not have happened. ``maker`` and ``taker`` are scratch arrays indexed by
+    Fill ``items`` in the order of the puts, ``empty_takes`` with the takes that found nothing, and
+    ``indeterminate_takes`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
+    took, since they need not have happened. ``putter`` and ``taker`` are scratch arrays indexed by
     value; they must be filled with -1, and are reset to -1 afterwards.
 
     Returns:
-        A code, and the numbers of entries filled in ``items``, ``empties`` and ``unsure``. The code
-        is ``FINE`` or a key of ``REASONS`` or ``HINTS``. The ops at fault are written to ``named``.
+        A code, and the numbers of entries filled in ``items``, ``empty_takes`` and ``indeterminate_takes``. The code
+        is ``VALID`` or a key of ``UNDECIDED_REASONS`` or ``HINTS``. The ops at fault are written to ``culprits``.
     """
-    code = FINE
-    many = 0
-    empty = 0
-    jokers = 0
-    for at in range(low, high):
-        if outcome[at] == FAILED:
+    code = VALID
+    item_count = 0
+    empty_count = 0
+    indeterminate_count = 0
+    for i in range(low, high):
+        if outcome[i] == FAILED:
             continue
-        if kind[at] == _TAKE_CALL:
-            if outcome[at] != OK:
-                unsure[jokers] = at
-                jokers += 1
-            elif result[at] < 0:
-                empties[empty] = at
-                empty += 1
-            elif taker[result[at]] >= 0:
-                if code == FINE:
+        if kind[i] == _TAKE_CALL:
+            if outcome[i] != OK:
+                indeterminate_takes[indeterminate_count] = i
+                indeterminate_count += 1
+            elif result[i] < 0:
+                empty_takes[empty_count] = i
+                empty_count += 1
+            elif taker[result[i]] >= 0:
+                if code == VALID:
                     code = TAKEN_TWICE
-                    named[0], named[1], named[2] = -1, taker[result[at]], at
+                    culprits[0], culprits[1], culprits[2] = -1, taker[result[i]], i
             else:
-                taker[result[at]] = at
-        elif kind[at] < 0:
-            code = FOREIGN
-    for at in range(low, high):
-        if kind[at] == _PUT_CALL and outcome[at] != FAILED:
-            taken = taker[argument[at]]
-            if taken >= 0 and maker[argument[at]] >= 0:
+                taker[result[i]] = i
+        elif kind[i] < 0:
+            code = UNSUPPORTED
+    for i in range(low, high):
+        if kind[i] == _PUT_CALL and outcome[i] != FAILED:
+            taken = taker[argument[i]]
+            if taken >= 0 and putter[argument[i]] >= 0:
                 code = AMBIGUOUS
-            maker[argument[at]] = at
-            if taken < 0 and outcome[at] != OK:
+            putter[argument[i]] = i
+            if taken < 0 and outcome[i] != OK:
                 continue
-            items[PUT, many], items[TAKE, many] = at, taken
-            items[PUT_FROM, many], items[PUT_BY, many] = invoked[at], completed[at]
-            items[TAKE_FROM, many], items[TAKE_BY, many] = FOREVER, FOREVER
+            items[PUT, item_count], items[TAKE, item_count] = i, taken
+            items[PUT_FROM, item_count], items[PUT_BY, item_count] = invoked[i], completed[i]
+            items[TAKE_FROM, item_count], items[TAKE_BY, item_count] = FOREVER, FOREVER
             if taken >= 0:
-                items[PUT_BY, many] = min(completed[at], completed[taken])
-                items[TAKE_FROM, many] = max(invoked[at], invoked[taken])
-                items[TAKE_BY, many] = completed[taken]
-                if completed[taken] < invoked[at] and code == FINE:
-                    code, named[0], named[1] = EARLY, at, taken
-            many += 1
-    if code in (FINE, EARLY, TAKEN_TWICE):
-        for at in range(low, high):
-            if kind[at] == _TAKE_CALL and outcome[at] == OK and result[at] >= 0:
-                if maker[result[at]] < 0:
-                    code, named[0] = PHANTOM, at
+                items[PUT_BY, item_count] = min(completed[i], completed[taken])
+                items[TAKE_FROM, item_count] = max(invoked[i], invoked[taken])
+                items[TAKE_BY, item_count] = completed[taken]
+                if completed[taken] < invoked[i] and code == VALID:
+                    code, culprits[0], culprits[1] = TAKEN_EARLY, i, taken
+            item_count += 1
+    if code in (VALID, TAKEN_EARLY, TAKEN_TWICE):
+        for i in range(low, high):
+            if kind[i] == _TAKE_CALL and outcome[i] == OK and result[i] >= 0:
+                if putter[result[i]] < 0:
+                    code, culprits[0] = NEVER_PUT, i
                     break
     if code == TAKEN_TWICE:
-        named[0] = maker[result[named[1]]]
+        culprits[0] = putter[result[culprits[1]]]
     # An op without an argument or result has the index -1, so the spare last entry is reset too.
-    for at in range(low, high):
-        maker[argument[at]] = -1
-        taker[result[at]] = -1
-    return code, many, empty, jokers
+    for i in range(low, high):
+        putter[argument[i]] = -1
+        taker[result[i]] = -1
+    return code, item_count, empty_count, indeterminate_count
 
 
 @jit
-def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
+def nonempty_intervals(items, item_count, bounds):  # type: ignore[no-untyped-def]
     """Fill ``bounds`` with the intervals of time in which the queue or stack cannot be empty.
 
     ``bounds[0]`` holds their beginnings and ``bounds[1]`` their ends, both exclusive. They are
     ascending and disjoint. Return how many there are.
     """
     count = 0
-    for item in ascending(items[PUT_BY, :many]):
+    for item in argsort(items[PUT_BY, :item_count]):
         begin, end = items[PUT_BY, item], items[TAKE_FROM, item]
         if begin >= end:
             continue
@@ -157,11 +168,11 @@ def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
 
 
 @jit
-def gap_from(time, bounds, count):  # type: ignore[no-untyped-def]
+def next_empty_time(time, bounds, count):  # type: ignore[no-untyped-def]
     """Return the earliest moment from ``time`` on at which the queue or stack may be empty.
 
     The first ``count`` columns of ``bounds`` are the intervals in which it cannot be empty, as
-    computed by ``stretches``.
+    computed by ``nonempty_intervals``.
     """
     left, right = 0, count
     while left < right:
@@ -176,19 +187,19 @@ def gap_from(time, bounds, count):  # type: ignore[no-untyped-def]
 
 
 @jit
-def empties_fit(items, many, empties, empty, invoked, completed, named):  # type: ignore[no-untyped-def]
+def empty_takes_fit(items, item_count, empty_takes, empty_count, invoked, completed, culprits):  # type: ignore[no-untyped-def]
     """Return whether the container can have been empty during each dequeue that found nothing."""
-    bounds = np.empty((2, many), dtype=np.int64)
-    count = stretches(items, many, bounds)
-    for at in range(empty):
-        row = empties[at]
-        if gap_from(invoked[row], bounds, count) > completed[row]:
-            named[0] = row
+    bounds = np.empty((2, item_count), dtype=np.int64)
+    count = nonempty_intervals(items, item_count, bounds)
+    for i in range(empty_count):
+        row = empty_takes[i]
+        if next_empty_time(invoked[row], bounds, count) > completed[row]:
+            culprits[0] = row
             return False
     return True
 
 
-def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
+def match_items_of_key(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
     """Match the enqueues of one key with the dequeues that returned their items.
 
     Return the ``items`` array (one column per item, see ``PUT``), the dequeues that found nothing,
@@ -197,8 +208,8 @@ def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
     low, high = rows.span(key)
     by_value = np.full((2, len(rows.values) + 1), -1, dtype=np.int64)
     items = np.empty((6, high - low), dtype=np.int64)
-    empties, unsure = np.empty((2, high - low), dtype=np.int64)
-    _, many, empty, jokers = pair(
+    empty_takes, indeterminate_takes = np.empty((2, high - low), dtype=np.int64)
+    _, item_count, empty_count, indeterminate_count = match_items(
         low,
         high,
         rows.kinds(*CALLS),
@@ -210,14 +221,18 @@ def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
         by_value[0],
         by_value[1],
         items,
-        empties,
-        unsure,
+        empty_takes,
+        indeterminate_takes,
         np.empty(4, dtype=np.int64),
     )
-    return items[:, :many], empties[:empty].tolist(), unsure[:jokers].tolist()
+    return (
+        items[:, :item_count],
+        empty_takes[:empty_count].tolist(),
+        indeterminate_takes[:indeterminate_count].tolist(),
+    )
 
 
-def answer_of(
+def answer_from_code(
     code: int,
     core: list[int],
     hints: Mapping[int, str],
@@ -232,36 +247,38 @@ def answer_of(
         hints: Maps the violation codes of the caller's own algorithm to their messages.
         violation: Builds the ``PatternCounterexample`` for those codes, from ``code`` and the
             unpadded ``core``.
-        witness: A callback that computes the linearization, used if the code is ``FINE``.
+        witness: A callback that computes the linearization, used if the code is ``VALID``.
     """
-    named = [at for at in core if at >= 0]
-    if code == FINE:
+    culprits = [i for i in core if i >= 0]
+    if code == VALID:
         return Linearizable(witness)
-    if code in REASONS:
-        return Undecided(reason=REASONS[code])
+    if code in UNDECIDED_REASONS:
+        return Undecided(reason=UNDECIDED_REASONS[code])
     if code in hints:
-        return violation(code, named)
-    # The other codes come from ``pair``; the ops in ``core`` are enough to prove them.
-    return counterexample_of(set(), named, HINTS[code])
+        return violation(code, culprits)
+    # The other codes come from ``match_items``; the ops in ``core`` are enough to prove them.
+    return counterexample_of(set(), culprits, HINTS[code])
 
 
-def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:
-    """Return the first moment in each dequeue of ``empties`` at which the queue may be empty."""
+def empty_times(rows: Rows, items: Int64s, empty_takes: list[int]) -> Int64s:
+    """Return the first moment in each dequeue of ``empty_takes`` at which the queue may be empty."""
     bounds = np.empty((2, items.shape[1]), dtype=np.int64)
-    count = stretches(items, items.shape[1], bounds)
-    return np.array([gap_from(int(rows.invoked[at]), bounds, count) for at in empties], np.int64)
+    count = nonempty_intervals(items, items.shape[1], bounds)
+    return np.array(
+        [next_empty_time(int(rows.invoked[i]), bounds, count) for i in empty_takes], np.int64
+    )
 
 
-def ops_there(rows: Rows, items: Int64s, empty: int) -> set[int]:
+def nonempty_evidence(rows: Rows, items: Int64s, empty_take: int) -> set[int]:
     """Return the ops that prove that the container held an item throughout one dequeue.
 
-    ``empty`` is the index of that dequeue, which found nothing.
+    ``empty_take`` is the index of that dequeue, which found nothing.
     """
-    begin, end = int(rows.invoked[empty]), int(rows.completed[empty])
-    return set(ops_of(items, covering(items, begin, end)))
+    begin, end = int(rows.invoked[empty_take]), int(rows.completed[empty_take])
+    return set(ops_of(items, covering_items(items, begin, end)))
 
 
-def covering(items: Int64s, begin: int, end: int) -> list[int]:
+def covering_items(items: Int64s, begin: int, end: int) -> list[int]:
     """Choose a few items that prove that a queue or stack was never empty in ``begin..end``.
 
     At each of those times, at least one chosen item was certainly in it. Return their column
@@ -273,12 +290,12 @@ def covering(items: Int64s, begin: int, end: int) -> list[int]:
     starts, ends = items[PUT_BY], items[TAKE_FROM]
     order = np.argsort(starts, kind="stable")
     chosen: list[int] = []
-    time, at, best = begin, 0, -1
+    time, i, best = begin, 0, -1
     while time <= end:
-        while at < order.size and starts[order[at]] < time:
-            if best < 0 or ends[order[at]] > ends[best]:
-                best = int(order[at])
-            at += 1
+        while i < order.size and starts[order[i]] < time:
+            if best < 0 or ends[order[i]] > ends[best]:
+                best = int(order[i])
+            i += 1
         if best < 0 or ends[best] <= time:
             raise ValueError(f"expected an item in the container at time {time}, but found none")
         chosen.append(best)
@@ -288,4 +305,4 @@ def covering(items: Int64s, begin: int, end: int) -> list[int]:
 
 def ops_of(items: Int64s, chosen: Sequence[int]) -> list[int]:
     """Return the enqueues and dequeues of the ``chosen`` items."""
-    return [int(at) for item in chosen for at in items[[PUT, TAKE], item] if at >= 0]
+    return [int(i) for item in chosen for i in items[[PUT, TAKE], item] if i >= 0]

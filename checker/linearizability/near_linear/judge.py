@@ -2,7 +2,7 @@
 
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
 A history says more, since the operations of one process follow one another even where they *touch*:
-one begins at the very moment at which the other ends. ``judge`` therefore runs the algorithm twice
+one begins at the very moment at which the other ends. ``run_algorithm`` therefore runs the algorithm twice
 if a process has such operations. The original times allow more orders than the history does, so a
 violation found with them is certain. The times from ``ties.spread``, which moves touching
 operations apart, allow fewer orders, so a linearization found with them is certain.
@@ -16,24 +16,26 @@ from typing import TypeAlias
 
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample, Rows
-from hearsay.checker.linearizability.near_linear.ties import spread, touching
+from hearsay.checker.linearizability.near_linear.ties import break_ties, keys_with_ties
 from hearsay.histories.columns import Columns, Int64s
 
 Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[PatternCounterexample]]]
 """A check that returns one result per key. Results name ops by their position in the input."""
 
 
-def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[PatternCounterexample], ...]:
+def run_algorithm(
+    columns: Columns, algorithm: Algorithm
+) -> tuple[Answer[PatternCounterexample], ...]:
     """Run ``algorithm`` on each key; the results name ops by their position in ``columns``."""
     rows = Rows.of(columns)
-    answers = [_mapped(answer, rows.row) for answer in algorithm(rows)]
+    answers = [_remap_rows(answer, rows.row) for answer in algorithm(rows)]
     proven = [isinstance(answer, Linearizable) for answer in answers]
-    unsure = [key for key in touching(rows).tolist() if proven[key]] if any(proven) else []
-    if unsure:
-        stricter = spread(rows, unsure)
-        for key, answer in zip(unsure, algorithm(stricter), strict=True):
+    tied_keys = [key for key in keys_with_ties(rows).tolist() if proven[key]] if any(proven) else []
+    if tied_keys:
+        stricter = break_ties(rows, tied_keys)
+        for key, answer in zip(tied_keys, algorithm(stricter), strict=True):
             if isinstance(answer, Linearizable):
-                answers[key] = _mapped(answer, stricter.row)
+                answers[key] = _remap_rows(answer, stricter.row)
             else:
                 answers[key] = Undecided(
                     reason="one operation begins exactly when another ends, and the verdict"
@@ -42,7 +44,9 @@ def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[PatternCounter
     return tuple(answers)
 
 
-def _mapped(answer: Answer[PatternCounterexample], row: Int64s) -> Answer[PatternCounterexample]:
+def _remap_rows(
+    answer: Answer[PatternCounterexample], row: Int64s
+) -> Answer[PatternCounterexample]:
     match answer:
         case Linearizable(order=order):
             return Linearizable(lambda: row[order()])

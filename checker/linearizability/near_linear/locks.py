@@ -17,7 +17,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.kernels.jit import inner_jit, jit
-from hearsay.checker.kernels.sorting import ascending
+from hearsay.checker.kernels.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -31,21 +31,30 @@ from hearsay.histories.columns import Int64s
 _CALLS: Final = ("acquire", "release")
 _ACQUIRE, _RELEASE = range(2)
 
-_FINE, _FOREIGN, _OVERLAP, _UNSURE, _UNHELD, _FULL, _TOKENS, _TIED = range(8)
+(
+    _VALID,
+    _UNSUPPORTED,
+    _OVERLAP,
+    _INDETERMINATE,
+    _NOT_HELD,
+    _TOO_MANY_HOLDERS,
+    _STALE_TOKEN,
+    _TIED,
+) = range(8)
 _REASONS: Final = {
-    _FOREIGN: "the history has an operation that this lock model does not support",
+    _UNSUPPORTED: "the history has an operation that this lock model does not support",
     _OVERLAP: "an owner had two calls in flight at the same time",
-    _UNSURE: "cannot order the calls of a lock owner that went on after an indeterminate call",
+    _INDETERMINATE: "cannot order the calls of a lock owner that went on after an indeterminate call",
     _TIED: "cannot order fencing tokens whose acquisitions completed at the same moment",
 }
 _HINTS: Final = {
-    _UNHELD: "this owner did not hold the lock",
-    _FULL: "other owners held the lock during the whole acquire call",
-    _TOKENS: "the fencing token is not larger than one that the lock gave out earlier",
+    _NOT_HELD: "this owner did not hold the lock",
+    _TOO_MANY_HOLDERS: "other owners held the lock during the whole acquire call",
+    _STALE_TOKEN: "the fencing token is not larger than one that the lock gave out earlier",
 }
 
 
-class Lock(Enum):
+class LockKind(Enum):
     """The kind of a lock. Kernels receive its integer ``value`` as their argument ``lock``."""
 
     PERMITS = 0
@@ -57,7 +66,7 @@ class Lock(Enum):
 
 
 def decide_keys(
-    rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1
+    rows: Rows, lock: LockKind = LockKind.PERMITS, permits: int = 1
 ) -> list[Answer[PatternCounterexample]]:
     """Decide for each key whether the operations on its lock are linearizable.
 
@@ -74,11 +83,11 @@ def decide_keys(
 
     Cost: O(n log n).
     """
-    moment = np.empty(rows.row.size, dtype=np.int64)
-    codes = np.zeros(rows.keys, dtype=np.int64)
-    named = np.full((rows.keys, 2), -1, dtype=np.int64)
+    effect_time = np.empty(rows.row.size, dtype=np.int64)
+    codes = np.zeros(rows.key_count, dtype=np.int64)
+    culprits = np.full((rows.key_count, 2), -1, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
-    wanted = _integers(rows, rows.expected)
+    requested = _integers(rows, rows.expected)
     token = _tokens(rows)
     _decide(
         rows.starts,
@@ -88,22 +97,22 @@ def decide_keys(
         rows.completed,
         rows.process,
         rows.argument,
-        wanted,
+        requested,
         token,
         len(rows.values),
         lock.value,
         permits,
         codes,
-        named,
-        moment,
+        culprits,
+        effect_time,
     )
     return [
-        _answer(rows, key, moment, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), named.tolist(), strict=True))
+        _answer(rows, key, effect_time, code, core)
+        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
-_NONE: Final = -1
+_NO_TOKEN: Final = -1
 _NO_INTEGER: Final = -2
 _NEVER: Final = -1
 
@@ -123,185 +132,191 @@ def _integers(rows: Rows, numbers: Int64s) -> Int64s:
 
 
 def _tokens(rows: Rows) -> Int64s:
-    return np.where(rows.result >= 0, _integers(rows, rows.result), _NONE)
+    return np.where(rows.result >= 0, _integers(rows, rows.result), _NO_TOKEN)
 
 
 def _answer(
-    rows: Rows, key: int, moment: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, effect_time: Int64s, code: int, core: list[int]
 ) -> Answer[PatternCounterexample]:
-    if code == _FINE:
-        return Linearizable(lambda: _witness(rows, key, moment))
+    if code == _VALID:
+        return Linearizable(lambda: _linearization(rows, key, effect_time))
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, moment, code, core[0])
+    return _violation(rows, key, effect_time, code, core[0])
 
 
-def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> PatternCounterexample:
-    """Build the proof of a violation found at the op with index ``at``; ``code`` says which kind.
+def _violation(
+    rows: Rows, key: int, effect_time: Int64s, code: int, i: int
+) -> PatternCounterexample:
+    """Build the proof of a violation found at the op with index ``i``; ``code`` says which kind.
 
     The evidence has the relevant calls (see ``_session``) of each lock owner involved.
     """
-    if code == _UNHELD:
-        mine = [other for other in _session(rows, key, at) if other <= at]
-        return counterexample_of(set(mine), [at], _HINTS[code])
-    if code == _TOKENS:
-        order = [other for other in _witness(rows, key, moment).tolist() if other != at]
+    if code == _NOT_HELD:
+        owner_rows = [other for other in _session(rows, key, i) if other <= i]
+        return counterexample_of(set(owner_rows), [i], _HINTS[code])
+    if code == _STALE_TOKEN:
+        order = [other for other in _linearization(rows, key, effect_time).tolist() if other != i]
         acquired = [
             other
             for other in order
-            if rows.kinds(*_CALLS)[other] == _ACQUIRE and moment[other] <= moment[at]
+            if rows.kinds(*_CALLS)[other] == _ACQUIRE and effect_time[other] <= effect_time[i]
         ]
-        with_token = [place for place, other in enumerate(acquired) if rows.result[other] >= 0]
-        core = [*acquired[with_token[-1] if with_token else 0 :], at]
+        with_token = [
+            position for position, other in enumerate(acquired) if rows.result[other] >= 0
+        ]
+        core = [*acquired[with_token[-1] if with_token else 0 :], i]
         evidence = {other for each in core for other in _session(rows, key, each)}
         return counterexample_of(evidence, core, _HINTS[code])
     kind = rows.kinds(*_CALLS)
     low, high = rows.span(key)
-    begun = (moment[low:high] <= moment[at]) & (moment[low:high] != _NEVER)
+    begun = (effect_time[low:high] <= effect_time[i]) & (effect_time[low:high] != _NEVER)
     owners = set(rows.argument[low:high][begun & (kind[low:high] == _ACQUIRE)].tolist())
-    evidence = set(_session(rows, key, at))
-    core = [at]
-    many = np.where(kind == _ACQUIRE, 1, -1) * _integers(rows, rows.expected)
-    for owner in sorted(owners - {int(rows.argument[at])}):
+    evidence = set(_session(rows, key, i))
+    core = [i]
+    amount = np.where(kind == _ACQUIRE, 1, -1) * _integers(rows, rows.expected)
+    for owner in sorted(owners - {int(rows.argument[i])}):
         of_owner = np.flatnonzero(begun & (rows.argument[low:high] == owner)) + low
-        if many[of_owner].sum() > 0:
+        if amount[of_owner].sum() > 0:
             session = _session(rows, key, int(of_owner[-1]))
             evidence |= set(session)
             core.append(session[0])
     return counterexample_of(evidence, core[::-1], _HINTS[code])
 
 
-def _session(rows: Rows, key: int, at: int) -> list[int]:
-    """Return the rows of the session that contains row ``at``.
+def _session(rows: Rows, key: int, i: int) -> list[int]:
+    """Return the rows of the session that contains row ``i``.
 
     A session is a run of one owner's calls that begins and ends with that owner holding no permit.
     """
     low, high = rows.span(key)
-    mine = (rows.argument[low:high] == rows.argument[at]) & (rows.outcome[low:high] != FAILED)
+    owner_rows = (rows.argument[low:high] == rows.argument[i]) & (rows.outcome[low:high] != FAILED)
     kind = rows.kinds(*_CALLS)
-    many = _integers(rows, rows.expected)
+    amount = _integers(rows, rows.expected)
     session: list[int] = []
     held = 0
-    for other in (np.flatnonzero(mine) + low).tolist():
+    for other in (np.flatnonzero(owner_rows) + low).tolist():
         if held == 0:
-            if at in session:
+            if i in session:
                 break
             session = []
         session.append(other)
-        held += int(many[other]) if kind[other] == _ACQUIRE else -int(many[other])
+        held += int(amount[other]) if kind[other] == _ACQUIRE else -int(amount[other])
         held = max(held, 0)
     return session
 
 
-def _witness(rows: Rows, key: int, moment: Int64s) -> Int64s:
+def _linearization(rows: Rows, key: int, effect_time: Int64s) -> Int64s:
     low, high = rows.span(key)
     release = rows.kinds(*_CALLS)[low:high] == _RELEASE
-    order = np.lexsort((~release, moment[low:high]))
-    return np.asarray(low + order[moment[low:high][order] != _NEVER])
+    order = np.lexsort((~release, effect_time[low:high]))
+    return np.asarray(low + order[effect_time[low:high][order] != _NEVER])
 
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, process, owner, wanted, token, values, lock,
-    permits, codes, named, moment,
+    starts, kind, outcome, invoked, completed, process, owner, requested, token, values, lock,
+    permits, codes, culprits, effect_time,
 ):  # fmt: skip
     latest = np.full(values + 1, -1, dtype=np.int64)
     held = np.zeros(values + 1, dtype=np.int64)
-    change = np.zeros(kind.size, dtype=np.int64)
+    delta = np.zeros(kind.size, dtype=np.int64)
     for key in range(starts.size - 1):
         low, high = starts[key], starts[key + 1]
-        codes[key] = _owners(
-            low, high, kind, outcome, invoked, completed, process, owner, wanted, lock,
-            latest, held, named[key], moment, change,
+        codes[key] = _check_owners(
+            low, high, kind, outcome, invoked, completed, process, owner, requested, lock,
+            latest, held, culprits[key], effect_time, delta,
         )  # fmt: skip
-        if codes[key] == _FINE:
-            codes[key] = _count(low, high, kind, token, lock, permits, named[key], moment, change)
-        for at in range(low, high):
-            latest[owner[at]], held[owner[at]] = -1, 0
+        if codes[key] == _VALID:
+            codes[key] = _check_permits(
+                low, high, kind, token, lock, permits, culprits[key], effect_time, delta
+            )
+        for i in range(low, high):
+            latest[owner[i]], held[owner[i]] = -1, 0
 
 
 @inner_jit
-def _owners(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, process, owner, wanted, lock,
-    latest, held, named, moment, change,
+def _check_owners(  # type: ignore[no-untyped-def]
+    low, high, kind, outcome, invoked, completed, process, owner, requested, lock,
+    latest, held, culprits, effect_time, delta,
 ):  # fmt: skip
-    """Go through each owner's calls, and choose the time at which each takes effect (``moment``).
+    """Go through each owner's calls, and choose the time at which each takes effect (``effect_time``).
 
-    ``change`` receives each call's effect on the number of permits held; a mutex has one permit.
-    Return ``_FINE``, ``_UNHELD`` if an owner released what it did not hold, or another code if this
+    ``delta`` receives each call's effect on the number of permits held; a mutex has one permit.
+    Return ``_VALID``, ``_NOT_HELD`` if an owner released what it did not hold, or another code if this
     algorithm cannot judge the history.
     """
-    for at in range(low, high):
-        moment[at] = _NEVER
-        if outcome[at] == FAILED:
+    for i in range(low, high):
+        effect_time[i] = _NEVER
+        if outcome[i] == FAILED:
             continue
-        if kind[at] < 0 or wanted[at] < 1 or (lock != 0 and wanted[at] != 1):
-            return _FOREIGN
-        before = latest[owner[at]]
+        if kind[i] < 0 or requested[i] < 1 or (lock != 0 and requested[i] != 1):
+            return _UNSUPPORTED
+        before = latest[owner[i]]
         if before >= 0:
             if outcome[before] != OK:
-                return _UNSURE
-            touches = completed[before] == invoked[at] and process[before] == process[at]
-            if completed[before] >= invoked[at] and not touches:
+                return _INDETERMINATE
+            touches = completed[before] == invoked[i] and process[before] == process[i]
+            if completed[before] >= invoked[i] and not touches:
                 return _OVERLAP
-        latest[owner[at]] = at
-    for at in range(low, high):
-        if outcome[at] == FAILED:
+        latest[owner[i]] = i
+    for i in range(low, high):
+        if outcome[i] == FAILED:
             continue
-        many = wanted[at]
-        depth = held[owner[at]]
-        if kind[at] == _RELEASE:
-            if depth < many:
-                if outcome[at] != OK:
+        amount = requested[i]
+        depth = held[owner[i]]
+        if kind[i] == _RELEASE:
+            if depth < amount:
+                if outcome[i] != OK:
                     continue
-                named[0] = at
-                return _UNHELD
-            held[owner[at]] = depth - many
-            moment[at] = invoked[at]
+                culprits[0] = i
+                return _NOT_HELD
+            held[owner[i]] = depth - amount
+            effect_time[i] = invoked[i]
             # For a reentrant lock, only the outermost acquisition and its release count.
-            change[at] = -many if lock != 1 else -int(depth == 1)
-        elif outcome[at] == OK:
-            held[owner[at]] = depth + many
-            moment[at] = completed[at]
-            change[at] = many if lock != 1 else int(depth == 0)
-    return _FINE
+            delta[i] = -amount if lock != 1 else -int(depth == 1)
+        elif outcome[i] == OK:
+            held[owner[i]] = depth + amount
+            effect_time[i] = completed[i]
+            delta[i] = amount if lock != 1 else int(depth == 0)
+    return _VALID
 
 
 @jit
-def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
+def _check_permits(low, high, kind, token, lock, permits, culprits, effect_time, delta):  # type: ignore[no-untyped-def]
     """Check that the number of held permits never exceeds ``permits``, and fencing tokens grow.
 
-    Op i takes effect at the time ``moment[i]``, and adds ``change[i]`` to that number. Return
-    ``_FINE``, a violation (``_FULL``: too many held; ``_TOKENS``: a token did not grow), or a
-    reason to give up (``_FOREIGN``: a token is no integer; ``_TIED``: two acquires are
+    Op i takes effect at the time ``effect_time[i]``, and adds ``delta[i]`` to that number. Return
+    ``_VALID``, a violation (``_TOO_MANY_HOLDERS``: too many held; ``_STALE_TOKEN``: a token did not grow), or a
+    reason to give up (``_UNSUPPORTED``: a token is no integer; ``_TIED``: two acquires are
     simultaneous).
     """
     order = np.empty(high - low, dtype=np.int64)
-    many = 0
+    count = 0
     # List releases first: the stable sort then keeps them before acquires of the same moment.
-    for wanted in (_RELEASE, _ACQUIRE):
-        for at in range(low, high):
-            if kind[at] == wanted and moment[at] != _NEVER:
-                order[many], many = at, many + 1
-    order = order[:many][ascending(moment[order[:many]])]
+    for call_kind in (_RELEASE, _ACQUIRE):
+        for i in range(low, high):
+            if kind[i] == call_kind and effect_time[i] != _NEVER:
+                order[count], count = i, count + 1
+    order = order[:count][argsort(effect_time[order[:count]])]
     total = 0
-    for at in order:
-        total += change[at]
+    for i in order:
+        total += delta[i]
         if total > permits:
-            named[0] = at
-            return _FULL
+            culprits[0] = i
+            return _TOO_MANY_HOLDERS
     last, before = -1, -1
-    for at in order:
-        if lock != 2 or kind[at] != _ACQUIRE:
+    for i in order:
+        if lock != 2 or kind[i] != _ACQUIRE:
             continue
-        if token[at] == _NO_INTEGER:
-            return _FOREIGN
-        if before >= 0 and moment[before] == moment[at]:
+        if token[i] == _NO_INTEGER:
+            return _UNSUPPORTED
+        if before >= 0 and effect_time[before] == effect_time[i]:
             return _TIED
         # If the owner was not told its token, assume the smallest possible one.
-        mine = token[at] if token[at] >= 0 else last + 1
-        if mine <= last:
-            named[0] = at
-            return _TOKENS
-        last, before = mine, at
-    return _FINE
+        fence = token[i] if token[i] >= 0 else last + 1
+        if fence <= last:
+            culprits[0] = i
+            return _STALE_TOKEN
+        last, before = fence, i
+    return _VALID

@@ -21,41 +21,41 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import ascending, distinct, first_from
+from hearsay.checker.kernels.sorting import argsort, lower_bound, unique
 from hearsay.checker.linearizability.answer import Answer, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     PatternCounterexample,
     Rows,
     counterexample_of,
-    each_once,
+    unique_indices,
 )
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
-    EMPTY,
-    FINE,
-    ORDER,
+    FALSE_EMPTY,
+    NEEDS_SEARCH,
     PUT,
     PUT_BY,
-    SEARCH,
     TAKE,
     TAKE_BY,
     TAKE_FROM,
-    answer_of,
-    covering,
-    empties_fit,
-    moments_without,
+    VALID,
+    WRONG_ORDER,
+    answer_from_code,
+    covering_items,
+    empty_takes_fit,
+    empty_times,
+    match_items,
+    match_items_of_key,
+    nonempty_evidence,
     ops_of,
-    ops_there,
-    pair,
-    pair_part,
 )
-from hearsay.checker.linearizability.near_linear.trees import last_of
+from hearsay.checker.linearizability.near_linear.trees import find_root
 from hearsay.histories.call import Value
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
-    ORDER: "an item was taken, but a smaller one was there during the whole call",
-    EMPTY: "the queue was found empty, but held an item during the whole call",
+    WRONG_ORDER: "an item was taken, but a smaller one was there during the whole call",
+    FALSE_EMPTY: "the queue was found empty, but held an item during the whole call",
 }
 
 
@@ -74,13 +74,15 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     which has to wait for the same smaller items anyway. A dequeue that found nothing needs a moment
     outside all intervals.
 
-    Cost: O(n log n), since blocked moments are skipped with a union-find structure (``last_of``).
+    Cost: O(n log n), since blocked moments are skipped with a union-find structure (``find_root``).
     """
     rank = _ranks(rows)
     if rank is None:
-        return [Undecided(reason="the items are neither all integers nor all strings")] * rows.keys
-    codes = np.zeros(rows.keys, dtype=np.int64)
-    named = np.full((rows.keys, 4), -1, dtype=np.int64)
+        return [
+            Undecided(reason="the items are neither all integers nor all strings")
+        ] * rows.key_count
+    codes = np.zeros(rows.key_count, dtype=np.int64)
+    culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
     _decide(
         rows.starts,
         rows.kinds(*CALLS),
@@ -92,27 +94,27 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
         len(rows.values),
         rank,
         codes,
-        named,
+        culprits,
     )
     return [
         _answer(rows, key, rank, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), named.tolist(), strict=True))
+        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
 def _ranks(rows: Rows) -> Int64s | None:
     """Return each value's rank among the sorted items; None unless all are int or all are str."""
-    named = each_once(rows.argument[rows.argument >= 0])
-    values = [rows.values[number] for number in named.tolist()]
+    used = unique_indices(rows.argument[rows.argument >= 0])
+    values = [rows.values[number] for number in used.tolist()]
     kinds = {type(value) for value in values}
     if kinds - {int} and kinds - {str}:
         return None
     rank = np.full(len(rows.values) + 1, -1, dtype=np.int64)
-    rank[named[_ascending(values)]] = np.arange(named.size)
+    rank[used[_argsort(values)]] = np.arange(used.size)
     return rank
 
 
-def _ascending(values: list[Value]) -> Int64s:
+def _argsort(values: list[Value]) -> Int64s:
     if values and isinstance(values[0], int):  # Numpy would also take "10" for a number.
         with suppress(OverflowError):
             return np.argsort(np.array(values, dtype=np.int64), kind="stable")
@@ -124,93 +126,101 @@ def _answer(
     rows: Rows, key: int, rank: Int64s, code: int, core: list[int]
 ) -> Answer[PatternCounterexample]:
     violation = partial(_violation, rows, key, rank)
-    return answer_of(code, core, _HINTS, violation, partial(_witness, rows, key, rank))
+    return answer_from_code(code, core, _HINTS, violation, partial(_linearization, rows, key, rank))
 
 
 def _violation(
-    rows: Rows, key: int, rank: Int64s, code: int, named: list[int]
+    rows: Rows, key: int, rank: Int64s, code: int, culprits: list[int]
 ) -> PatternCounterexample:
-    items, _, _ = pair_part(rows, key)
-    if code == EMPTY:
-        return counterexample_of(ops_there(rows, items, named[0]), named, _HINTS[code])
-    taken = items[:, items[TAKE] == named[0]][:, 0]
-    of_item = rank[rows.argument[items[PUT]]]
-    smaller = items[:, of_item < rank[rows.argument[taken[PUT]]]]
-    there = covering(smaller, int(taken[TAKE_FROM]), int(taken[TAKE_BY]))
-    return counterexample_of(set(ops_of(smaller, there)), [int(taken[PUT]), named[0]], _HINTS[code])
+    items, _, _ = match_items_of_key(rows, key)
+    if code == FALSE_EMPTY:
+        return counterexample_of(
+            nonempty_evidence(rows, items, culprits[0]), culprits, _HINTS[code]
+        )
+    taken = items[:, items[TAKE] == culprits[0]][:, 0]
+    item_rank = rank[rows.argument[items[PUT]]]
+    smaller = items[:, item_rank < rank[rows.argument[taken[PUT]]]]
+    blockers = covering_items(smaller, int(taken[TAKE_FROM]), int(taken[TAKE_BY]))
+    return counterexample_of(
+        set(ops_of(smaller, blockers)), [int(taken[PUT]), culprits[0]], _HINTS[code]
+    )
 
 
-def _witness(rows: Rows, key: int, rank: Int64s) -> Int64s:
-    items, empties, _ = pair_part(rows, key)
-    many = items.shape[1]
-    of_item = rank[rows.argument[items[PUT]]]
-    moments = np.empty(many, dtype=np.int64)
-    _take_up(np.ascontiguousarray(items), np.argsort(of_item, kind="stable"), moments)
-    found = moments_without(rows, items, empties)
+def _linearization(rows: Rows, key: int, rank: Int64s) -> Int64s:
+    items, empty_takes, _ = match_items_of_key(rows, key)
+    item_count = items.shape[1]
+    item_rank = rank[rows.argument[items[PUT]]]
+    take_times = np.empty(item_count, dtype=np.int64)
+    _schedule_takes(np.ascontiguousarray(items), np.argsort(item_rank, kind="stable"), take_times)
+    empty_at = empty_times(rows, items, empty_takes)
     taken = items[TAKE] >= 0
-    puts = np.where(taken, np.minimum(items[PUT_BY], moments), items[PUT_BY])
-    brief = taken & (puts == moments)
-    ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empties, np.int64)))
-    time = np.concatenate((puts, moments[taken], found))
+    puts = np.where(taken, np.minimum(items[PUT_BY], take_times), items[PUT_BY])
+    instant = taken & (puts == take_times)
+    ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empty_takes, np.int64)))
+    time = np.concatenate((puts, take_times[taken], empty_at))
     # At one moment, first items leave (0), then others enter and leave at once (1), then takes find
     # nothing (2), and finally items enter (3).
-    step = np.concatenate((np.where(brief, 1, 3), brief[taken], np.full(len(empties), 2)))
-    within = np.concatenate((of_item, of_item[taken], np.zeros(len(empties), np.int64)))
-    last = np.concatenate((np.zeros(many), np.ones(taken.sum()), np.zeros(len(empties))))
+    step = np.concatenate((np.where(instant, 1, 3), instant[taken], np.full(len(empty_takes), 2)))
+    within = np.concatenate((item_rank, item_rank[taken], np.zeros(len(empty_takes), np.int64)))
+    last = np.concatenate((np.zeros(item_count), np.ones(taken.sum()), np.zeros(len(empty_takes))))
     return np.asarray(ops[np.lexsort((last, within, step, time))])
 
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, result, values, rank, codes, named
+    starts, kind, outcome, invoked, completed, argument, result, values, rank, codes, culprits
 ):
-    maker = np.full(values + 1, -1, dtype=np.int64)
+    putter = np.full(values + 1, -1, dtype=np.int64)
     taker = np.full(values + 1, -1, dtype=np.int64)
     items = np.empty((6, kind.size), dtype=np.int64)
-    empties = np.empty(kind.size, dtype=np.int64)
-    unsure = np.empty(kind.size, dtype=np.int64)
+    empty_takes = np.empty(kind.size, dtype=np.int64)
+    indeterminate_takes = np.empty(kind.size, dtype=np.int64)
     for key in range(starts.size - 1):
-        code, many, empty, jokers = pair(
+        code, item_count, empty_count, indeterminate_count = match_items(
             starts[key], starts[key + 1], kind, outcome, invoked, completed, argument, result,
-            maker, taker, items, empties, unsure, named[key],
+            putter, taker, items, empty_takes, indeterminate_takes, culprits[key],
         )  # fmt: skip
-        if code == FINE:
-            mine = items[:, :many].copy()
-            of_item = np.empty(many, dtype=np.int64)
-            for item in range(many):
-                of_item[item] = rank[argument[mine[PUT, item]]]
-            late = _take_up(mine, ascending(of_item), np.empty(many, dtype=np.int64))
+        if code == VALID:
+            key_items = items[:, :item_count].copy()
+            item_rank = np.empty(item_count, dtype=np.int64)
+            for item in range(item_count):
+                item_rank[item] = rank[argument[key_items[PUT, item]]]
+            late = _schedule_takes(
+                key_items, argsort(item_rank), np.empty(item_count, dtype=np.int64)
+            )
             if late >= 0:
-                code, named[key, 0] = ORDER, mine[TAKE, late]
-            elif not empties_fit(items, many, empties, empty, invoked, completed, named[key]):
-                code = EMPTY
-            if code != FINE and jokers > 0:
-                code = SEARCH
+                code, culprits[key, 0] = WRONG_ORDER, key_items[TAKE, late]
+            elif not empty_takes_fit(
+                items, item_count, empty_takes, empty_count, invoked, completed, culprits[key]
+            ):
+                code = FALSE_EMPTY
+            if code != VALID and indeterminate_count > 0:
+                code = NEEDS_SEARCH
         codes[key] = code
 
 
 @jit
-def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
-    """Fill ``moments`` with the earliest time at which each item can be dequeued.
+def _schedule_takes(items, order, take_times):  # type: ignore[no-untyped-def]
+    """Fill ``take_times`` with the earliest time at which each item can be dequeued.
 
     ``order`` lists the items, smallest first. Return the first item that cannot be dequeued,
     because a smaller item is in the queue during its whole dequeue call. Return -1 if there is
     none.
     """
-    times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
-    # ``last_of(free, i)`` is the first moment from i on at which no item handled so far has to be
+    times = unique(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
+    # ``find_root(free, i)`` is the first moment from i on at which no item handled so far has to be
     # in the queue.
     free = np.arange(times.size + 1)
-    for at in range(order.size):
-        item = order[at]
-        end = first_from(times, items[TAKE_FROM, item])
+    for i in range(order.size):
+        item = order[i]
+        end = lower_bound(times, items[TAKE_FROM, item])
         if items[TAKE, item] >= 0:
-            moment = times[last_of(free, end)]
-            if moment > items[TAKE_BY, item]:
+            take_time = times[find_root(free, end)]
+            if take_time > items[TAKE_BY, item]:
                 return item
-            moments[item] = moment
-        inside = last_of(free, first_from(times, items[PUT_BY, item]) + 1)
+            take_times[item] = take_time
+        inside = find_root(free, lower_bound(times, items[PUT_BY, item]) + 1)
         while inside < end:
             free[inside] = inside + 1
-            inside = last_of(free, inside + 1)
+            inside = find_root(free, inside + 1)
     return -1

@@ -20,41 +20,41 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import ascending
+from hearsay.checker.kernels.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer
 from hearsay.checker.linearizability.near_linear.base import (
-    START,
+    MIN_TIME,
     PatternCounterexample,
     Rows,
     counterexample_of,
 )
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
-    EMPTY,
-    FINE,
-    ORDER,
+    FALSE_EMPTY,
+    NEEDS_SEARCH,
     PUT,
     PUT_BY,
     PUT_FROM,
-    SEARCH,
+    SKIPPED,
     TAKE,
     TAKE_BY,
     TAKE_FROM,
-    UNTAKEN,
-    answer_of,
-    empties_fit,
-    moments_without,
+    VALID,
+    WRONG_ORDER,
+    answer_from_code,
+    empty_takes_fit,
+    empty_times,
+    match_items,
+    match_items_of_key,
+    nonempty_evidence,
     ops_of,
-    ops_there,
-    pair,
-    pair_part,
 )
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
-    ORDER: "one item went in before the other, but came out after it",
-    UNTAKEN: "the second item went in later, but was taken while the first stayed in the queue",
-    EMPTY: "the queue was found empty, but held an item during the whole call",
+    WRONG_ORDER: "one item went in before the other, but came out after it",
+    SKIPPED: "the second item went in later, but was taken while the first stayed in the queue",
+    FALSE_EMPTY: "the queue was found empty, but held an item during the whole call",
 }
 
 
@@ -96,8 +96,8 @@ def decide_unordered_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
 
 def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample]]:
-    codes = np.zeros(rows.keys, dtype=np.int64)
-    named = np.full((rows.keys, 4), -1, dtype=np.int64)
+    codes = np.zeros(rows.key_count, dtype=np.int64)
+    culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
     _decide(
         rows.starts,
         rows.kinds(*CALLS),
@@ -109,68 +109,68 @@ def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample
         len(rows.values),
         fifo,
         codes,
-        named,
+        culprits,
     )
     return [
         _answer(rows, key, fifo, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), named.tolist(), strict=True))
+        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
 def _answer(
     rows: Rows, key: int, fifo: bool, code: int, core: list[int]
 ) -> Answer[PatternCounterexample]:
-    if code == SEARCH and fifo and _is_explained(rows, key):
-        code = FINE
-    return answer_of(
-        code, core, _HINTS, partial(_violation, rows, key), partial(_witness, rows, key, fifo)
+    if code == NEEDS_SEARCH and fifo and _assignment_fits(rows, key):
+        code = VALID
+    return answer_from_code(
+        code, core, _HINTS, partial(_violation, rows, key), partial(_linearization, rows, key, fifo)
     )
 
 
-def _violation(rows: Rows, key: int, code: int, named: list[int]) -> PatternCounterexample:
+def _violation(rows: Rows, key: int, code: int, culprits: list[int]) -> PatternCounterexample:
     evidence: set[int] = set()
-    items, _, unsure = pair_part(rows, key)
-    if code == EMPTY:
-        evidence |= ops_there(rows, items, named[0])
-    if code == UNTAKEN and unsure:
-        needy, deadlines, behind = _needy(items, np.empty((2, 0), np.int64))
-        last = int(np.flatnonzero(items[PUT, needy] == named[0])[0])
-        evidence |= set(ops_of(items, [*needy[: last + 1], *behind[: last + 1]]))
-        evidence |= {at for at in unsure if rows.invoked[at] <= deadlines[last]}
-    return counterexample_of(evidence, named, _HINTS[code])
+    items, _, indeterminate_takes = match_items_of_key(rows, key)
+    if code == FALSE_EMPTY:
+        evidence |= nonempty_evidence(rows, items, culprits[0])
+    if code == SKIPPED and indeterminate_takes:
+        vanished, deadlines, behind = _vanished_items(items, np.empty((2, 0), np.int64))
+        last = int(np.flatnonzero(items[PUT, vanished] == culprits[0])[0])
+        evidence |= set(ops_of(items, [*vanished[: last + 1], *behind[: last + 1]]))
+        evidence |= {i for i in indeterminate_takes if rows.invoked[i] <= deadlines[last]}
+    return counterexample_of(evidence, culprits, _HINTS[code])
 
 
-def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], list[int]]:
+def _vanished_items(items: Int64s, empty_spans: Int64s) -> tuple[list[int], list[int], list[int]]:
     """Find the items that must have left the queue although no answered dequeue returned them.
 
-    ``found_nothing``, shape (2, m), has the start and end times of dequeues that found nothing.
+    ``empty_spans``, shape (2, m), has the start and end times of dequeues that found nothing.
 
     Return three parallel lists, sorted by deadline. The first has the items, and the second the
     deadline by which each must have left. The third has the cause of each deadline: an item behind
     it that was dequeued, or -1 for a dequeue that found nothing.
     """
-    gone = np.flatnonzero(items[TAKE] >= 0)
-    shows = np.concatenate((gone, np.full(found_nothing.shape[1], -1)))
-    begins = np.concatenate((items[PUT_FROM, gone], found_nothing[0]))
-    ends = np.concatenate((items[TAKE_BY, gone], found_nothing[1]))
+    taken = np.flatnonzero(items[TAKE] >= 0)
+    causes = np.concatenate((taken, np.full(empty_spans.shape[1], -1)))
+    begins = np.concatenate((items[PUT_FROM, taken], empty_spans[0]))
+    ends = np.concatenate((items[TAKE_BY, taken], empty_spans[1]))
     by_begin = np.argsort(begins, kind="stable")
-    shows, begins, ends = shows[by_begin], begins[by_begin], ends[by_begin]
+    causes, begins, ends = causes[by_begin], begins[by_begin], ends[by_begin]
     # ``first[i]`` is the take that ended first, among those from i on.
-    first = np.empty(shows.size, dtype=np.int64)
+    first = np.empty(causes.size, dtype=np.int64)
     best = -1
-    for at in range(shows.size - 1, -1, -1):
-        if best < 0 or ends[at] < ends[best]:
-            best = at
-        first[at] = best
-    stays = np.flatnonzero(items[TAKE] < 0)
-    after = np.searchsorted(begins, items[PUT_BY, stays], side="right")
-    stays, after = stays[after < shows.size], after[after < shows.size]
-    behind, deadlines = shows[first[after]], ends[first[after]]
-    order = np.lexsort((items[PUT_BY, stays], deadlines))
-    return stays[order].tolist(), deadlines[order].tolist(), behind[order].tolist()
+    for i in range(causes.size - 1, -1, -1):
+        if best < 0 or ends[i] < ends[best]:
+            best = i
+        first[i] = best
+    untaken = np.flatnonzero(items[TAKE] < 0)
+    after = np.searchsorted(begins, items[PUT_BY, untaken], side="right")
+    untaken, after = untaken[after < causes.size], after[after < causes.size]
+    behind, deadlines = causes[first[after]], ends[first[after]]
+    order = np.lexsort((items[PUT_BY, untaken], deadlines))
+    return untaken[order].tolist(), deadlines[order].tolist(), behind[order].tolist()
 
 
-def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
+def _assign_indeterminate_takes(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
     """Guess which item each indeterminate dequeue removed.
 
     If nobody received item a, but item b behind it was dequeued, then a must have left by that
@@ -180,130 +180,146 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
     Return (``items`` with these matches filled in, the dequeues that found nothing, the
     indeterminate dequeues that remain unmatched). ``items`` has one column per item: see ``PUT``.
     """
-    items, empties, unsure = pair_part(rows, key)
-    found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
-    needy = _needy(items, found_nothing)[0]
-    for item, at in zip(needy, unsure, strict=False):
-        items[TAKE, item] = at
-        items[TAKE_FROM, item] = max(rows.invoked[at], items[PUT_FROM, item])
-    return np.ascontiguousarray(items), empties, unsure[len(needy) :]
+    items, empty_takes, indeterminate_takes = match_items_of_key(rows, key)
+    empty_spans = np.stack((rows.invoked[empty_takes], rows.completed[empty_takes]))
+    vanished = _vanished_items(items, empty_spans)[0]
+    for item, i in zip(vanished, indeterminate_takes, strict=False):
+        items[TAKE, item] = i
+        items[TAKE_FROM, item] = max(rows.invoked[i], items[PUT_FROM, item])
+    return np.ascontiguousarray(items), empty_takes, indeterminate_takes[len(vanished) :]
 
 
-def _is_explained(rows: Rows, key: int) -> bool:
+def _assignment_fits(rows: Rows, key: int) -> bool:
     """Guess which items the indeterminate dequeues took; return whether that explains all answers.
 
-    ``_supposed`` makes the guess. False does not prove a violation, since another guess may work.
+    ``_assign_indeterminate_takes`` makes the guess. False does not prove a violation, since another guess may work.
     """
-    items, empties, unsure = _supposed(rows, key)
-    many = items.shape[1]
-    named = np.empty(4, dtype=np.int64)
+    items, empty_takes, indeterminate_takes = _assign_indeterminate_takes(rows, key)
+    item_count = items.shape[1]
+    culprits = np.empty(4, dtype=np.int64)
     times = (rows.invoked, rows.completed)
     return bool(
-        _overtaken(items, many, named) == FINE
-        and _left_behind(items, many, np.array(unsure, np.int64), len(unsure), rows.invoked, named)[
-            1
-        ]
+        _check_fifo(items, item_count, culprits) == VALID
+        and _check_vanished(
+            items,
+            item_count,
+            np.array(indeterminate_takes, np.int64),
+            len(indeterminate_takes),
+            rows.invoked,
+            culprits,
+        )[1]
         == 0
-        and empties_fit(items, many, np.array(empties, np.int64), len(empties), *times, named)
+        and empty_takes_fit(
+            items, item_count, np.array(empty_takes, np.int64), len(empty_takes), *times, culprits
+        )
     )
 
 
-def _witness(rows: Rows, key: int, fifo: bool) -> Int64s:
-    items, empties, _ = _supposed(rows, key) if fifo else pair_part(rows, key)
-    many = items.shape[1]
-    moments = moments_without(rows, items, empties)
+def _linearization(rows: Rows, key: int, fifo: bool) -> Int64s:
+    items, empty_takes, _ = (
+        _assign_indeterminate_takes(rows, key) if fifo else match_items_of_key(rows, key)
+    )
+    item_count = items.shape[1]
+    empty_at = empty_times(rows, items, empty_takes)
     if fifo:
-        segment = np.searchsorted(np.sort(moments), items[TAKE_FROM], side="left")
-        puts, takes = np.empty((2, many), dtype=np.int64)
-        order = _line_up(np.ascontiguousarray(items))
+        segment = np.searchsorted(np.sort(empty_at), items[TAKE_FROM], side="left")
+        puts, takes = np.empty((2, item_count), dtype=np.int64)
+        order = _fifo_order(np.ascontiguousarray(items))
         order = order[np.argsort(segment[order], kind="stable")]
-        _settle(order, segment, np.sort(moments), items, puts, takes)
-        rank = np.empty(many, dtype=np.int64)
-        rank[order] = np.arange(many)
+        _assign_times(order, segment, np.sort(empty_at), items, puts, takes)
+        rank = np.empty(item_count, dtype=np.int64)
+        rank[order] = np.arange(item_count)
     else:
         takes = items[TAKE_FROM]
         puts = np.minimum(items[PUT_BY], takes)
-        rank = np.arange(many)
-        segment = np.searchsorted(np.sort(moments), takes, side="left")
+        rank = np.arange(item_count)
+        segment = np.searchsorted(np.sort(empty_at), takes, side="left")
     taken = items[TAKE] >= 0
-    ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empties, np.int64)))
-    time = np.concatenate((puts, takes[taken], moments))
-    part = np.concatenate((segment, segment[taken], np.searchsorted(np.sort(moments), moments)))
-    step = np.repeat([0, 1, 2], [many, taken.sum(), len(empties)])
-    within = np.concatenate((rank, rank[taken], np.arange(len(empties))))
+    ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empty_takes, np.int64)))
+    time = np.concatenate((puts, takes[taken], empty_at))
+    part = np.concatenate((segment, segment[taken], np.searchsorted(np.sort(empty_at), empty_at)))
+    step = np.repeat([0, 1, 2], [item_count, taken.sum(), len(empty_takes)])
+    within = np.concatenate((rank, rank[taken], np.arange(len(empty_takes))))
     return np.asarray(ops[np.lexsort((within, step, part, time))])
 
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, result, values, fifo, codes, named
+    starts, kind, outcome, invoked, completed, argument, result, values, fifo, codes, culprits
 ):
-    maker = np.full(values + 1, -1, dtype=np.int64)
+    putter = np.full(values + 1, -1, dtype=np.int64)
     taker = np.full(values + 1, -1, dtype=np.int64)
     items = np.empty((6, kind.size), dtype=np.int64)
-    empties = np.empty(kind.size, dtype=np.int64)
-    unsure = np.empty(kind.size, dtype=np.int64)
+    empty_takes = np.empty(kind.size, dtype=np.int64)
+    indeterminate_takes = np.empty(kind.size, dtype=np.int64)
     for key in range(starts.size - 1):
-        code, many, empty, jokers = pair(
+        code, item_count, empty_count, indeterminate_count = match_items(
             starts[key], starts[key + 1], kind, outcome, invoked, completed, argument, result,
-            maker, taker, items, empties, unsure, named[key],
+            putter, taker, items, empty_takes, indeterminate_takes, culprits[key],
         )  # fmt: skip
-        needy = 0
-        if code == FINE and fifo:
-            code = _overtaken(items, many, named[key])
-            if code == FINE:
-                code, needy = _left_behind(items, many, unsure, jokers, invoked, named[key])
-        if code == FINE and empty > 0:
-            if needy > 0 or not empties_fit(
-                items, many, empties, empty, invoked, completed, named[key]
+        vanished = 0
+        if code == VALID and fifo:
+            code = _check_fifo(items, item_count, culprits[key])
+            if code == VALID:
+                code, vanished = _check_vanished(
+                    items,
+                    item_count,
+                    indeterminate_takes,
+                    indeterminate_count,
+                    invoked,
+                    culprits[key],
+                )
+        if code == VALID and empty_count > 0:
+            if vanished > 0 or not empty_takes_fit(
+                items, item_count, empty_takes, empty_count, invoked, completed, culprits[key]
             ):
-                code = EMPTY if jokers == 0 else SEARCH
+                code = FALSE_EMPTY if indeterminate_count == 0 else NEEDS_SEARCH
         codes[key] = code
 
 
 @jit
-def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
-    """Return the violation ``ORDER`` if an item overtook another in the queue, else ``FINE``."""
-    order = ascending(items[PUT_BY, :many])
-    at, last = 0, -1
-    for item in range(many):
-        while at < many and items[PUT_BY, order[at]] < items[PUT_FROM, item]:
-            before = order[at]
+def _check_fifo(items, item_count, culprits):  # type: ignore[no-untyped-def]
+    """Return the violation ``WRONG_ORDER`` if an item overtook another in the queue, else ``VALID``."""
+    order = argsort(items[PUT_BY, :item_count])
+    i, last = 0, -1
+    for item in range(item_count):
+        while i < item_count and items[PUT_BY, order[i]] < items[PUT_FROM, item]:
+            before = order[i]
             if items[TAKE, before] >= 0 and (
                 last < 0 or items[TAKE_FROM, before] > items[TAKE_FROM, last]
             ):
                 last = before
-            at += 1
+            i += 1
         if last >= 0 and items[TAKE_FROM, last] > items[TAKE_BY, item]:
-            named[0], named[1] = items[PUT, last], items[PUT, item]
-            named[2], named[3] = items[TAKE, item], items[TAKE, last]
-            return ORDER
-    return FINE
+            culprits[0], culprits[1] = items[PUT, last], items[PUT, item]
+            culprits[2], culprits[3] = items[TAKE, item], items[TAKE, last]
+            return WRONG_ORDER
+    return VALID
 
 
 @jit
-def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[no-untyped-def]
+def _check_vanished(items, item_count, indeterminate_takes, indeterminate_count, invoked, culprits):  # type: ignore[no-untyped-def]
     """Check that indeterminate dequeues can account for all items that vanished from the queue.
 
     An item vanished if no answered dequeue returned it, although an item behind it came out. Return
-    (code, number of vanished items). The code is ``FINE``, or the violation ``UNTAKEN``.
+    (code, number of vanished items). The code is ``VALID``, or the violation ``SKIPPED``.
     """
     # ``earliest[i]`` is the item whose take ended first, among the items from i on.
-    earliest = np.empty(many + 1, dtype=np.int64)
-    earliest[many] = -1
-    for item in range(many - 1, -1, -1):
+    earliest = np.empty(item_count + 1, dtype=np.int64)
+    earliest[item_count] = -1
+    for item in range(item_count - 1, -1, -1):
         earliest[item] = earliest[item + 1]
         if items[TAKE, item] >= 0 and (
             earliest[item] < 0 or items[TAKE_BY, item] < items[TAKE_BY, earliest[item]]
         ):
             earliest[item] = item
-    needy = np.empty(many, dtype=np.int64)
-    deadline = np.empty(many, dtype=np.int64)
-    behind = np.empty(many, dtype=np.int64)
+    vanished = np.empty(item_count, dtype=np.int64)
+    deadline = np.empty(item_count, dtype=np.int64)
+    behind = np.empty(item_count, dtype=np.int64)
     count = 0
-    for item in range(many):
+    for item in range(item_count):
         if items[TAKE, item] < 0:
-            left, right = 0, many
+            left, right = 0, item_count
             while left < right:
                 middle = (left + right) // 2
                 if items[PUT_FROM, middle] > items[PUT_BY, item]:
@@ -311,44 +327,44 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
                 else:
                     left = middle + 1
             if earliest[left] >= 0:
-                needy[count], behind[count] = item, earliest[left]
+                vanished[count], behind[count] = item, earliest[left]
                 deadline[count] = items[TAKE_BY, earliest[left]]
                 count += 1
-    order = ascending(deadline[:count])
-    for at in range(count):
-        item = order[at]
-        if at >= jokers or invoked[unsure[at]] > deadline[item]:
-            named[0], named[1] = items[PUT, needy[item]], items[PUT, behind[item]]
-            named[2] = items[TAKE, behind[item]]
-            return UNTAKEN, count
-    return FINE, count
+    order = argsort(deadline[:count])
+    for i in range(count):
+        item = order[i]
+        if i >= indeterminate_count or invoked[indeterminate_takes[i]] > deadline[item]:
+            culprits[0], culprits[1] = items[PUT, vanished[item]], items[PUT, behind[item]]
+            culprits[2] = items[TAKE, behind[item]]
+            return SKIPPED, count
+    return VALID, count
 
 
 @jit
-def _line_up(items):  # type: ignore[no-untyped-def]
+def _fifo_order(items):  # type: ignore[no-untyped-def]
     """Return the items in a FIFO order that agrees with the times of all enqueues and dequeues.
 
     This is a topological sort. An item is ready once all items that certainly went in or came out
     before it have been placed.
     """
-    many = items.shape[1]
-    done = np.zeros(many, dtype=np.bool_)
+    item_count = items.shape[1]
+    done = np.zeros(item_count, dtype=np.bool_)
     # ``met`` counts the orders (of puts, of takes) that allow an item next; at 2 it is ready.
-    met = np.zeros(many, dtype=np.int64)
-    order = np.empty(many, dtype=np.int64)
-    ready = np.empty(many, dtype=np.int64)
+    met = np.zeros(item_count, dtype=np.int64)
+    order = np.empty(item_count, dtype=np.int64)
+    ready = np.empty(item_count, dtype=np.int64)
     waiting, count = 0, 0
-    begins = (ascending(items[PUT_FROM]), ascending(items[TAKE_FROM]))
-    ends = (ascending(items[PUT_BY]), ascending(items[TAKE_BY]))
+    begins = (argsort(items[PUT_FROM]), argsort(items[TAKE_FROM]))
+    ends = (argsort(items[PUT_BY]), argsort(items[TAKE_BY]))
     begun, ended = np.zeros(2, dtype=np.int64), np.zeros(2, dtype=np.int64)
-    while count < many:
+    while count < item_count:
         for side in range(2):
             first = PUT_FROM if side == 0 else TAKE_FROM
             last = PUT_BY if side == 0 else TAKE_BY
             while done[ends[side][ended[side]]]:
                 ended[side] += 1
             limit = items[last, ends[side][ended[side]]]
-            while begun[side] < many and items[first, begins[side][begun[side]]] <= limit:
+            while begun[side] < item_count and items[first, begins[side][begun[side]]] <= limit:
                 item = begins[side][begun[side]]
                 begun[side] += 1
                 met[item] += 1
@@ -364,18 +380,18 @@ def _line_up(items):  # type: ignore[no-untyped-def]
 
 
 @jit
-def _settle(order, segment, moments, items, puts, takes):  # type: ignore[no-untyped-def]
+def _assign_times(order, segment, empty_at, items, puts, takes):  # type: ignore[no-untyped-def]
     """Give each item the earliest enqueue time (``puts``) and dequeue time (``takes``) possible.
 
-    Items must enter and leave in the sequence given by ``order``. ``moments`` has the sorted times
+    Items must enter and leave in the sequence given by ``order``. ``empty_at`` has the sorted times
     at which the queue must be empty. ``segment[item]`` says how many of these times come before the
     item's enqueue.
     """
-    put, take = START, START
-    for at in range(order.size):
-        item = order[at]
+    put, take = MIN_TIME, MIN_TIME
+    for i in range(order.size):
+        item = order[i]
         if segment[item] > 0:
-            put = max(put, moments[segment[item] - 1])
+            put = max(put, empty_at[segment[item] - 1])
         put = max(put, items[PUT_FROM, item])
         take = max(take, put, items[TAKE_FROM, item])
         puts[item], takes[item] = put, take

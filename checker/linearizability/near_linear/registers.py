@@ -21,11 +21,11 @@ import numpy as np
 
 from hearsay.checker.kernels.jit import inner_jit, jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.near_linear.bad_patterns import counterexample
+from hearsay.checker.linearizability.near_linear.bad_patterns import find_bad_pattern
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
+    MIN_TIME,
     OK,
-    START,
     UNKNOWN,
     PatternCounterexample,
     Rows,
@@ -37,19 +37,29 @@ from hearsay.histories.columns import Int64s
 _READ, _WRITE, _CAS = range(3)
 
 # Codes for what the kernel found on a key.
-_FINE, _PHANTOM, _CLAIMS, _CYCLE, _INSIDE, _ZONES, _TWICE, _FOREIGN, _SILENT = range(9)
+(
+    _VALID,
+    _UNWRITTEN,
+    _DOUBLE_CAS,
+    _CYCLE,
+    _CHAIN_ORDER,
+    _ZONE_CONFLICT,
+    _AMBIGUOUS,
+    _UNSUPPORTED,
+    _NO_RESULT,
+) = range(9)
 
 _REASONS: Final = {
-    _TWICE: "cannot tell which write an operation saw: its value has several possible sources",
-    _FOREIGN: "the history has an operation that a register does not support",
-    _SILENT: "a read or compare-and-set did not return the value that it found",
+    _AMBIGUOUS: "cannot tell which write an operation saw: its value has several possible sources",
+    _UNSUPPORTED: "the history has an operation that a register does not support",
+    _NO_RESULT: "a read or compare-and-set did not return the value that it found",
 }
 _HINTS: Final = {
-    _PHANTOM: "nothing wrote the value that was seen",
-    _CLAIMS: "both compare-and-sets replaced the same value, which was written only once",
+    _UNWRITTEN: "nothing wrote the value that was seen",
+    _DOUBLE_CAS: "both compare-and-sets replaced the same value, which was written only once",
     _CYCLE: "these compare-and-sets form a cycle: each needs the value that another one wrote",
-    _INSIDE: "the second operation ended before the first began, but the values imply the opposite",
-    _ZONES: "each of the two values would have to come before the other",
+    _CHAIN_ORDER: "the second operation ended before the first began, but the values imply the opposite",
+    _ZONE_CONFLICT: "each of the two values would have to come before the other",
 }
 
 
@@ -58,7 +68,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
 
     The algorithm covers reads, writes, and compare-and-sets that return the value they found. Each
     value that was seen must have only one possible source; otherwise the algorithm can still find
-    some violations (see ``counterexample``), but cannot prove linearizability.
+    some violations (see ``find_bad_pattern``), but cannot prove linearizability.
 
     Correctness: An operation that saw a value follows the one that installed it, without another
     installation in between. A compare-and-set follows all operations that saw the value it
@@ -78,11 +88,11 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
     Cost: O(n log n), for one binary search per value; all else is O(n).
     """
     kind = rows.kinds("read", "write", "cas")
-    first = rows.number_of(initial)
-    if rows.keys == 1 and _is_ambiguous(rows, kind, first):
-        return [_answer(rows, 0, first, _TWICE, [])]
-    codes = np.zeros(rows.keys, dtype=np.int64)
-    named = np.full((rows.keys, 4), -1, dtype=np.int64)
+    initial_id = rows.value_index(initial)
+    if rows.key_count == 1 and _is_ambiguous(rows, kind, initial_id):
+        return [_answer(rows, 0, initial_id, _AMBIGUOUS, [])]
+    codes = np.zeros(rows.key_count, dtype=np.int64)
+    culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
     _decide(
         rows.starts,
         kind,
@@ -93,48 +103,48 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
         rows.expected,
         rows.result,
         len(rows.values),
-        first,
+        initial_id,
         codes,
-        named,
+        culprits,
     )
     return [
-        _answer(rows, key, first, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), named.tolist(), strict=True))
+        _answer(rows, key, initial_id, code, core)
+        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
-def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
+def _is_ambiguous(rows: Rows, kind: Int64s, initial_id: int) -> bool:
     """Return whether some op saw a value that may have been written more than once.
 
     The kernel ``_decide`` also detects this, but checking here first can spare us compiling it.
     Return False if the history has an unsupported operation or answer, which the kernel reports.
     """
-    seeing = (rows.outcome == OK) & (kind != _WRITE)
-    if (kind < 0).any() or (rows.result[seeing] < 0).any():
+    is_reader = (rows.outcome == OK) & (kind != _WRITE)
+    if (kind < 0).any() or (rows.result[is_reader] < 0).any():
         return False
     found = np.where(rows.outcome == OK, rows.result, rows.expected)
     swaps = (kind == _CAS) & (found == rows.expected) & (rows.expected != rows.argument)
     installs = ((kind == _WRITE) | swaps) & (rows.outcome != FAILED) & (rows.argument >= 0)
-    makers = np.bincount(rows.argument[installs], minlength=len(rows.values))
-    if first >= 0:
-        makers[first] += 1
-    return bool((makers[rows.result[seeing]] > 1).any())
+    writers = np.bincount(rows.argument[installs], minlength=len(rows.values))
+    if initial_id >= 0:
+        writers[initial_id] += 1
+    return bool((writers[rows.result[is_reader]] > 1).any())
 
 
 def _answer(
-    rows: Rows, key: int, first: int, code: int, core: list[int]
+    rows: Rows, key: int, initial_id: int, code: int, core: list[int]
 ) -> Answer[PatternCounterexample]:
-    if code == _FINE:
-        return Linearizable(lambda: _witness(rows, key, first))
-    if code == _TWICE:
-        return counterexample(rows, key, first) or Undecided(reason=_REASONS[code])
+    if code == _VALID:
+        return Linearizable(lambda: _linearization(rows, key, initial_id))
+    if code == _AMBIGUOUS:
+        return find_bad_pattern(rows, key, initial_id) or Undecided(reason=_REASONS[code])
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, first, code, core)
+    return _violation(rows, key, initial_id, code, core)
 
 
 def _violation(
-    rows: Rows, key: int, first: int, code: int, core: list[int]
+    rows: Rows, key: int, initial_id: int, code: int, core: list[int]
 ) -> PatternCounterexample:
     """Return a counterexample; ``core`` has the indices of its ops, ``code`` the reason.
 
@@ -146,35 +156,33 @@ def _violation(
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
     argument, expected = rows.argument[low:high], rows.expected[low:high]
     answered = outcome == OK
-    sees = np.where(answered, rows.result[low:high], expected)
-    swaps = (kind == _CAS) & (sees == expected) & (expected != argument)
+    read_value = np.where(answered, rows.result[low:high], expected)
+    swaps = (kind == _CAS) & (read_value == expected) & (expected != argument)
     installs = ((kind == _WRITE) | swaps) & (outcome != FAILED)
-    maker = np.full(len(rows.values) + 1, -1, dtype=np.int64)
-    maker[argument[installs]] = np.flatnonzero(installs)
-    named = [at - low for at in core if at >= 0]
+    writer = np.full(len(rows.values) + 1, -1, dtype=np.int64)
+    writer[argument[installs]] = np.flatnonzero(installs)
+    culprits = [i - low for i in core if i >= 0]
     evidence: set[int] = set()
-    work = list(named)
+    work = list(culprits)
     while work:
-        at = work.pop()
-        if at in evidence:
+        i = work.pop()
+        if i in evidence:
             continue
-        evidence.add(at)
-        if kind[at] != _WRITE and sees[at] != first and maker[sees[at]] >= 0:
-            work.append(int(maker[sees[at]]))
-        if outcome[at] == UNKNOWN:
-            readers = (kind != _WRITE) & (sees == argument[at]) & (answered | installs)
+        evidence.add(i)
+        if kind[i] != _WRITE and read_value[i] != initial_id and writer[read_value[i]] >= 0:
+            work.append(int(writer[read_value[i]]))
+        if outcome[i] == UNKNOWN:
+            readers = (kind != _WRITE) & (read_value == argument[i]) & (answered | installs)
             certain = readers & answered
             work.extend(np.flatnonzero(certain)[:1].tolist() or np.flatnonzero(readers).tolist())
-    return counterexample_of(
-        {at + low for at in evidence}, [at + low for at in named], _HINTS[code]
-    )
+    return counterexample_of({i + low for i in evidence}, [i + low for i in culprits], _HINTS[code])
 
 
-def _witness(rows: Rows, key: int, first: int) -> Int64s:
+def _linearization(rows: Rows, key: int, initial_id: int) -> Int64s:
     low, high = rows.span(key)
     kind = rows.kinds("read", "write", "cas")
-    point = np.full((high - low, 4), -1, dtype=np.int64)
-    _place(
+    sort_key = np.full((high - low, 4), -1, dtype=np.int64)
+    _fill_sort_keys(
         low,
         high,
         kind,
@@ -185,131 +193,131 @@ def _witness(rows: Rows, key: int, first: int) -> Int64s:
         rows.expected,
         rows.result,
         len(rows.values),
-        first,
-        point,
+        initial_id,
+        sort_key,
     )
-    order = np.lexsort((point[:, 3], point[:, 2], point[:, 1], point[:, 0]))
-    return np.asarray(order[point[order, 3] >= 0] + low)
+    order = np.lexsort((sort_key[:, 3], sort_key[:, 2], sort_key[:, 1], sort_key[:, 0]))
+    return np.asarray(order[sort_key[order, 3] >= 0] + low)
 
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, expected, result, values, first,
-    codes, named,
+    starts, kind, outcome, invoked, completed, argument, expected, result, value_count, initial_id,
+    codes, culprits,
 ):  # fmt: skip
-    scratch = np.full((6, values + 3), -1, dtype=np.int64)
+    scratch = np.full((6, value_count + 3), -1, dtype=np.int64)
     zones = np.empty((5, kind.size), dtype=np.int64)
     for key in range(starts.size - 1):
         low, high = starts[key], starts[key + 1]
-        code = _index(
+        code = _index_values(
             low, high, kind, outcome, completed, argument, expected, result,
-            first, scratch, named[key],
+            initial_id, scratch, culprits[key],
         )  # fmt: skip
-        if code == _FINE:
-            code = _walk(
-                low, high, kind, outcome, invoked, completed, argument, expected, first,
-                scratch, zones, named[key],
+        if code == _VALID:
+            code = _check_chains(
+                low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
+                scratch, zones, culprits[key],
             )  # fmt: skip
-        if code == _FINE:
-            code = _compare(low, high, invoked, zones, named[key])
+        if code == _VALID:
+            code = _check_zones(low, high, invoked, zones, culprits[key])
         codes[key] = code
-        _forget(low, high, argument, expected, result, scratch)
+        _reset_scratch(low, high, argument, expected, result, scratch)
 
 
 # The rows of ``scratch``, which has a column for each value. They hold an op that saw the value
-# (_SEEN), the op that installed it (_MAKER), the number of such ops minus one (_MAKERS), the op
-# that replaced it (_CLAIM), its first read to complete (_EARLIEST) and its last read to be invoked
+# (_SEEN), the op that installed it (_WRITER), the number of such ops minus one (_EXTRA_WRITERS), the op
+# that replaced it (_REPLACER), its first read to complete (_EARLIEST) and its last read to be invoked
 # (_LATEST). The last two columns are for the value numbers -1 (no value) and -2 (an initial value
 # that no operation names).
-_SEEN, _MAKER, _MAKERS, _CLAIM, _EARLIEST, _LATEST = range(6)
+_SEEN, _WRITER, _EXTRA_WRITERS, _REPLACER, _EARLIEST, _LATEST = range(6)
 
 
 @inner_jit
-def _forget(low, high, argument, expected, result, scratch):  # type: ignore[no-untyped-def]
-    for at in range(low, high):
+def _reset_scratch(low, high, argument, expected, result, scratch):  # type: ignore[no-untyped-def]
+    for i in range(low, high):
         for row in range(6):
-            scratch[row, argument[at]] = -1
-            scratch[row, expected[at]] = -1
-            scratch[row, result[at]] = -1
+            scratch[row, argument[i]] = -1
+            scratch[row, expected[i]] = -1
+            scratch[row, result[i]] = -1
 
 
 @inner_jit
-def _index(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, completed, argument, expected, result, first, scratch, named
+def _index_values(  # type: ignore[no-untyped-def]
+    low, high, kind, outcome, completed, argument, expected, result, initial_id, scratch, culprits
 ):
     """Fill ``scratch`` with the operations that wrote, replaced and saw each value.
 
-    Return ``_FINE`` if each value that was seen was written exactly once, and replaced by at most
-    one compare-and-set. Otherwise return another code; the output array ``named`` then receives the
+    Return ``_VALID`` if each value that was seen was written exactly once, and replaced by at most
+    one compare-and-set. Otherwise return another code; the output array ``culprits`` then receives the
     indices of any offending ops.
     """
-    seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
-    claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
+    seen, writer, writers = scratch[_SEEN], scratch[_WRITER], scratch[_EXTRA_WRITERS]
+    replacer, earliest, latest = scratch[_REPLACER], scratch[_EARLIEST], scratch[_LATEST]
     work = np.empty(high - low + 1, dtype=np.int64)
     todo = 0
-    for at in range(low, high):
-        if outcome[at] == FAILED:
+    for i in range(low, high):
+        if outcome[i] == FAILED:
             continue
-        if kind[at] < 0:
-            return _FOREIGN
-        answered = outcome[at] == OK
-        if answered and kind[at] != _WRITE:
-            value = result[at]
+        if kind[i] < 0:
+            return _UNSUPPORTED
+        answered = outcome[i] == OK
+        if answered and kind[i] != _WRITE:
+            value = result[i]
             if value < 0:
-                return _SILENT
+                return _NO_RESULT
             if seen[value] < 0:
-                seen[value] = at
+                seen[value] = i
                 work[todo] = value
                 todo += 1
-        installs = kind[at] == _WRITE
-        if kind[at] == _CAS:
-            found = result[at] if answered else expected[at]
-            installs = found == expected[at] and expected[at] != argument[at]
+        installs = kind[i] == _WRITE
+        if kind[i] == _CAS:
+            found = result[i] if answered else expected[i]
+            installs = found == expected[i] and expected[i] != argument[i]
         if installs:
-            makers[argument[at]] += 1
-            maker[argument[at]] = at
+            writers[argument[i]] += 1
+            writer[argument[i]] = i
         elif answered:
-            value = result[at]
-            if earliest[value] < 0 or completed[at] < completed[earliest[value]]:
-                earliest[value] = at
-            latest[value] = at
+            value = result[i]
+            if earliest[value] < 0 or completed[i] < completed[earliest[value]]:
+                earliest[value] = i
+            latest[value] = i
     while todo > 0:
         todo -= 1
         value = work[todo]
-        # ``makers`` counts from -1, and the initial value counts as installed once.
-        if makers[value] > 0 or (value == first and makers[value] >= 0):
-            return _TWICE
-        if value == first:
+        # ``writers`` counts from -1, and the initial value counts as installed once.
+        if writers[value] > 0 or (value == initial_id and writers[value] >= 0):
+            return _AMBIGUOUS
+        if value == initial_id:
             continue
-        at = maker[value]
-        if at < 0:
-            named[0] = seen[value]
-            return _PHANTOM
+        i = writer[value]
+        if i < 0:
+            culprits[0] = seen[value]
+            return _UNWRITTEN
         # Since its value was seen, the compare-and-set happened and saw what it expected.
-        if kind[at] == _CAS and seen[expected[at]] < 0:
-            seen[expected[at]] = at
-            work[todo] = expected[at]
+        if kind[i] == _CAS and seen[expected[i]] < 0:
+            seen[expected[i]] = i
+            work[todo] = expected[i]
             todo += 1
-    for at in range(low, high):
-        if kind[at] == _CAS and outcome[at] != FAILED and expected[at] != argument[at]:
-            if outcome[at] == OK:
-                happened = result[at] == expected[at]
+    for i in range(low, high):
+        if kind[i] == _CAS and outcome[i] != FAILED and expected[i] != argument[i]:
+            if outcome[i] == OK:
+                happened = result[i] == expected[i]
             else:
-                happened = seen[argument[at]] >= 0
+                happened = seen[argument[i]] >= 0
             if happened:
-                if claim[expected[at]] >= 0:
-                    named[0], named[1] = claim[expected[at]], at
-                    return _CLAIMS
-                claim[expected[at]] = at
-    return _FINE
+                if replacer[expected[i]] >= 0:
+                    culprits[0], culprits[1] = replacer[expected[i]], i
+                    return _DOUBLE_CAS
+                replacer[expected[i]] = i
+    return _VALID
 
 
 @inner_jit
-def _walk(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, argument, expected, first,
-    scratch, zones, named,
+def _check_chains(  # type: ignore[no-untyped-def]
+    low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
+    scratch, zones, culprits,
 ):  # fmt: skip
-    """Check the order of ops within each chain; return ``_FINE`` or the code of a violation.
+    """Check the order of ops within each chain; return ``_VALID`` or the code of a violation.
 
     A *chain* is a write, the compare-and-sets that build on it, and the reads of their values. For
     example: write 1, read 1, cas 1 to 2, read 2. Real time must not contradict that order.
@@ -319,70 +327,70 @@ def _walk(  # type: ignore[no-untyped-def]
 
     - Row 0: the chain's first op to complete (-2 in columns that describe no chain).
     - Row 1: the time of that completion.
-    - Row 2: the chain's write. The initial value counts as written by op -1 at the time ``START``.
+    - Row 2: the chain's write. The initial value counts as written by op -1 at the time ``MIN_TIME``.
 
     Rows 3 and 4 are set for each write and cas: its chain's write, and its position in the chain.
     """
-    seen, claim = scratch[_SEEN], scratch[_CLAIM]
+    seen, replacer = scratch[_SEEN], scratch[_REPLACER]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
-    for at in range(low, high):
-        zones[0, at] = -2
+    for i in range(low, high):
+        zones[0, i] = -2
     for start in range(low - 1, high):
         if start < low:
-            if first < 0 or seen[first] < 0:
+            if initial_id < 0 or seen[initial_id] < 0:
                 continue
-            root, value = -1, first
+            root, value = -1, initial_id
         else:
             root, value = start, argument[start]
             if kind[root] != _WRITE or outcome[root] == FAILED:
                 continue
             if seen[value] < 0 and outcome[root] != OK:
                 continue
-        at = root
+        i = root
         head = -1
         tail = -1
         depth = 0
         while True:
-            if at >= 0:
-                if tail >= 0 and completed[at] < invoked[tail]:
-                    named[0], named[1] = tail, at
-                    return _INSIDE
-                if tail < 0 or invoked[at] > invoked[tail]:
-                    tail = at
-                if head < 0 or completed[at] < completed[head]:
-                    head = at
-                zones[3, at], zones[4, at] = root, depth
+            if i >= 0:
+                if tail >= 0 and completed[i] < invoked[tail]:
+                    culprits[0], culprits[1] = tail, i
+                    return _CHAIN_ORDER
+                if tail < 0 or invoked[i] > invoked[tail]:
+                    tail = i
+                if head < 0 or completed[i] < completed[head]:
+                    head = i
+                zones[3, i], zones[4, i] = root, depth
             if seen[value] < 0:
                 break
             reader = earliest[value]
             if reader >= 0:
                 if tail >= 0 and completed[reader] < invoked[tail]:
-                    named[0], named[1] = tail, reader
-                    return _INSIDE
+                    culprits[0], culprits[1] = tail, reader
+                    return _CHAIN_ORDER
                 if tail < 0 or invoked[latest[value]] > invoked[tail]:
                     tail = latest[value]
                 if head < 0 or completed[reader] < completed[head]:
                     head = reader
-            at = claim[value]
-            if at < 0:
+            i = replacer[value]
+            if i < 0:
                 break
-            claim[value] = -1
-            value = argument[at]
+            replacer[value] = -1
+            value = argument[i]
             depth += 1
         zones[0, tail], zones[1, tail], zones[2, tail] = head, completed[head], root
         if root < 0:
-            zones[0, tail], zones[1, tail] = -1, START
+            zones[0, tail], zones[1, tail] = -1, MIN_TIME
     # A compare-and-set that no chain reached belongs to a cycle of compare-and-sets.
-    for at in range(low, high):
-        if kind[at] == _CAS and claim[expected[at]] == at:
-            named[0] = at
+    for i in range(low, high):
+        if kind[i] == _CAS and replacer[expected[i]] == i:
+            culprits[0] = i
             return _CYCLE
-    return _FINE
+    return _VALID
 
 
 @inner_jit
-def _compare(low, high, invoked, zones, named):  # type: ignore[no-untyped-def]
-    """Return the violation ``_ZONES`` if two chains must each precede the other, else ``_FINE``.
+def _check_zones(low, high, invoked, zones, culprits):  # type: ignore[no-untyped-def]
+    """Return the violation ``_ZONE_CONFLICT`` if two chains must each precede the other, else ``_VALID``.
 
     A *chain* is a write and the ops that depend on its value. Let f be its first completion and s
     its last invocation. If f < s, the register must hold the chain's values from f to s: a *forward
@@ -395,20 +403,20 @@ def _compare(low, high, invoked, zones, named):  # type: ignore[no-untyped-def]
         if zones[0, tail] != -2 and zones[1, tail] < invoked[tail]:
             if forward > 0 and zones[1, tail] < invoked[ends[forward - 1]]:
                 before = ends[forward - 1]
-                named[0], named[1] = zones[0, before], before
-                named[2], named[3] = zones[0, tail], tail
-                return _ZONES
+                culprits[0], culprits[1] = zones[0, before], before
+                culprits[2], culprits[3] = zones[0, tail], tail
+                return _ZONE_CONFLICT
             ends[forward] = tail
             forward += 1
     for tail in range(low, high):
         if zones[0, tail] != -2 and zones[1, tail] >= invoked[tail]:
-            around = _first_ending_after(zones[1, tail], ends, forward, invoked)
-            if around < forward and zones[1, ends[around]] < invoked[tail]:
-                outer = ends[around]
-                named[0], named[1] = zones[0, outer], outer
-                named[2], named[3] = zones[0, tail], tail
-                return _ZONES
-    return _FINE
+            enclosing = _first_ending_after(zones[1, tail], ends, forward, invoked)
+            if enclosing < forward and zones[1, ends[enclosing]] < invoked[tail]:
+                outer = ends[enclosing]
+                culprits[0], culprits[1] = zones[0, outer], outer
+                culprits[2], culprits[3] = zones[0, tail], tail
+                return _ZONE_CONFLICT
+    return _VALID
 
 
 @inner_jit
@@ -424,11 +432,11 @@ def _first_ending_after(time, ends, forward, invoked):  # type: ignore[no-untype
 
 
 @jit
-def _place(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, argument, expected, result, values, first,
-    point,
+def _fill_sort_keys(  # type: ignore[no-untyped-def]
+    low, high, kind, outcome, invoked, completed, argument, expected, result, value_count, initial_id,
+    sort_key,
 ):  # fmt: skip
-    """Fill ``point`` with a four-part sort key for each op; sorting by it gives a linearization.
+    """Fill ``sort_key`` with a four-part sort key for each op; sorting by it gives a linearization.
 
     A *chain* is a write and the ops that depend on its value; these stay together. If all its ops
     overlap, a chain can happen in one instant. Otherwise it spans a period, and is called *forward*
@@ -440,20 +448,32 @@ def _place(  # type: ignore[no-untyped-def]
     3. The chain's number.
     4. The op's rank within the chain, or -1 if the op is left out of the linearization.
     """
-    scratch = np.full((6, values + 3), -1, dtype=np.int64)
+    scratch = np.full((6, value_count + 3), -1, dtype=np.int64)
     zones = np.empty((5, kind.size), dtype=np.int64)
-    named = np.empty(4, dtype=np.int64)
-    _index(low, high, kind, outcome, completed, argument, expected, result, first, scratch, named)
-    maker, claim = scratch[_MAKER], scratch[_CLAIM]
+    culprits = np.empty(4, dtype=np.int64)
+    _index_values(
+        low,
+        high,
+        kind,
+        outcome,
+        completed,
+        argument,
+        expected,
+        result,
+        initial_id,
+        scratch,
+        culprits,
+    )
+    writer, replacer = scratch[_WRITER], scratch[_REPLACER]
     happened = np.zeros(high - low, dtype=np.bool_)
-    for at in range(low, high):
-        if kind[at] == _CAS:
-            happened[at - low] = claim[expected[at]] == at
-        elif kind[at] == _WRITE and outcome[at] != FAILED:
-            happened[at - low] = outcome[at] == OK or scratch[_SEEN, argument[at]] >= 0
-    _walk(
-        low, high, kind, outcome, invoked, completed, argument, expected, first,
-        scratch, zones, named,
+    for i in range(low, high):
+        if kind[i] == _CAS:
+            happened[i - low] = replacer[expected[i]] == i
+        elif kind[i] == _WRITE and outcome[i] != FAILED:
+            happened[i - low] = outcome[i] == OK or scratch[_SEEN, argument[i]] >= 0
+    _check_chains(
+        low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
+        scratch, zones, culprits,
     )  # fmt: skip
     time = np.empty(high - low + 1, dtype=np.int64)
     forward = np.zeros(high - low + 1, dtype=np.bool_)
@@ -467,24 +487,24 @@ def _place(  # type: ignore[no-untyped-def]
             count += 1
     for tail in range(low, high):
         if zones[0, tail] != -2 and zones[1, tail] >= invoked[tail]:
-            around = _first_ending_after(invoked[tail], ends, count, invoked)
+            enclosing = _first_ending_after(invoked[tail], ends, count, invoked)
             moved = invoked[tail]
-            if around < count and zones[1, ends[around]] < invoked[tail]:
-                moved = invoked[ends[around]]
+            if enclosing < count and zones[1, ends[enclosing]] < invoked[tail]:
+                moved = invoked[ends[enclosing]]
             time[zones[2, tail] - low] = moved
-    for at in range(low, high):
-        if kind[at] == _WRITE or (kind[at] == _CAS and happened[at - low]):
-            if not happened[at - low]:
+    for i in range(low, high):
+        if kind[i] == _WRITE or (kind[i] == _CAS and happened[i - low]):
+            if not happened[i - low]:
                 continue
-            root = zones[3, at]
-            depth = 2 * zones[4, at]
-        elif outcome[at] == OK:
+            root = zones[3, i]
+            depth = 2 * zones[4, i]
+        elif outcome[i] == OK:
             root, depth = -1, 1
-            if result[at] != first:
-                root = zones[3, maker[result[at]]]
-                depth = 2 * zones[4, maker[result[at]]] + 1
+            if result[i] != initial_id:
+                root = zones[3, writer[result[i]]]
+                depth = 2 * zones[4, writer[result[i]]] + 1
         else:
             continue
         chain = root - low if root >= 0 else high - low
-        point[at - low, 0], point[at - low, 1] = time[chain], int(forward[chain])
-        point[at - low, 2], point[at - low, 3] = chain, depth
+        sort_key[i - low, 0], sort_key[i - low, 1] = time[chain], int(forward[chain])
+        sort_key[i - low, 2], sort_key[i - low, 3] = chain, depth

@@ -21,49 +21,49 @@ import numpy as np
 
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import ascending, first_from
+from hearsay.checker.kernels.sorting import argsort, lower_bound
 from hearsay.checker.linearizability.answer import Answer
 from hearsay.checker.linearizability.near_linear.base import (
-    START,
+    MIN_TIME,
     PatternCounterexample,
     Rows,
     counterexample_of,
 )
 from hearsay.checker.linearizability.near_linear.items import (
     CALLS,
-    EMPTY,
-    FINE,
-    ORDER,
+    FALSE_EMPTY,
+    NEEDS_SEARCH,
     PUT,
     PUT_BY,
     PUT_FROM,
-    SEARCH,
     TAKE,
     TAKE_BY,
     TAKE_FROM,
-    answer_of,
-    empties_fit,
-    moments_without,
+    VALID,
+    WRONG_ORDER,
+    answer_from_code,
+    empty_takes_fit,
+    empty_times,
+    match_items,
+    match_items_of_key,
+    nonempty_evidence,
     ops_of,
-    ops_there,
-    pair,
-    pair_part,
 )
 from hearsay.checker.linearizability.near_linear.trees import (
-    NOWHERE,
-    add,
+    INFINITY,
+    build_max_tree,
+    build_min_tree,
+    find_root,
     first_zero,
-    greatest,
-    last_of,
-    put,
-    tree_of,
-    tree_of_sums,
+    range_add,
+    range_argmax,
+    set_leaf,
 )
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
-    ORDER: "none of these items can have been at the bottom of the stack",
-    EMPTY: "the stack was found empty, but held an item during the whole call",
+    WRONG_ORDER: "none of these items can have been at the bottom of the stack",
+    FALSE_EMPTY: "the stack was found empty, but held an item during the whole call",
 }
 
 
@@ -87,8 +87,8 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
     Cost: O(n log n).
     """
-    codes = np.zeros(rows.keys, dtype=np.int64)
-    named = np.full((rows.keys, 4), -1, dtype=np.int64)
+    codes = np.zeros(rows.key_count, dtype=np.int64)
+    culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
     _decide(
         rows.starts,
         rows.kinds(*CALLS),
@@ -99,32 +99,34 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
         rows.result,
         len(rows.values),
         codes,
-        named,
+        culprits,
     )
     return [
         _answer(rows, key, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), named.tolist(), strict=True))
+        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
 def _answer(rows: Rows, key: int, code: int, core: list[int]) -> Answer[PatternCounterexample]:
-    return answer_of(
-        code, core, _HINTS, partial(_violation, rows, key), partial(_witness, rows, key)
+    return answer_from_code(
+        code, core, _HINTS, partial(_violation, rows, key), partial(_linearization, rows, key)
     )
 
 
-def _violation(rows: Rows, key: int, code: int, named: list[int]) -> PatternCounterexample:
-    items, _, _ = pair_part(rows, key)
-    if code == EMPTY:
-        return counterexample_of(ops_there(rows, items, named[0]), named[:1], _HINTS[code])
-    items = items[:, _unstacked(items)[1]]
+def _violation(rows: Rows, key: int, code: int, culprits: list[int]) -> PatternCounterexample:
+    items, _, _ = match_items_of_key(rows, key)
+    if code == FALSE_EMPTY:
+        return counterexample_of(
+            nonempty_evidence(rows, items, culprits[0]), culprits[:1], _HINTS[code]
+        )
+    items = items[:, _stack_order(items)[1]]
     chosen = ddmin(
-        range(items.shape[1]), lambda some: bool(_unstacked(items[:, list(some)])[1].size)
+        range(items.shape[1]), lambda subset: bool(_stack_order(items[:, list(subset)])[1].size)
     )
     return counterexample_of(set(), ops_of(items, chosen), _HINTS[code])
 
 
-def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
+def _stack_order(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     """Find a legal order of pushes and pops, or some items that have no such order.
 
     Return three arrays:
@@ -134,129 +136,133 @@ def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     2. The items that cannot be ordered, because none of them can lie at the bottom. Empty on
        success.
     3. A timestamp for each entry of the first array. For a push onto an empty stack, it is the last
-       moment at which the stack can still be empty; for other entries, it is ``START``. The caller
+       moment at which the stack can still be empty; for other entries, it is ``MIN_TIME``. The caller
        uses these to place the pops that found nothing.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
-    steps, since = np.empty((2, 2 * held.size), dtype=np.int64)
-    mine = np.ascontiguousarray(items[:, held])
-    count, low, high = _unstack(mine, steps, since)
-    left = held[low:high][mine[PUT, low:high] >= 0]
+    steps, empty_until = np.empty((2, 2 * held.size), dtype=np.int64)
+    lasting = np.ascontiguousarray(items[:, held])
+    count, low, high = _fill_stack_order(lasting, steps, empty_until)
+    left = held[low:high][lasting[PUT, low:high] >= 0]
     done = steps[:count]
     items_done = held[np.abs(done) - 1]
-    return np.where(done > 0, items_done + 1, -1 - items_done), left, since[:count]
+    return np.where(done > 0, items_done + 1, -1 - items_done), left, empty_until[:count]
 
 
-def _witness(rows: Rows, key: int) -> Int64s:
-    items, empties, _ = pair_part(rows, key)
-    found = moments_without(rows, items, empties)
-    order = np.argsort(found, kind="stable")
-    steps, _, since = _unstacked(items)
+def _linearization(rows: Rows, key: int) -> Int64s:
+    items, empty_takes, _ = match_items_of_key(rows, key)
+    empty_at = empty_times(rows, items, empty_takes)
+    order = np.argsort(empty_at, kind="stable")
+    steps, _, empty_until = _stack_order(items)
     item = np.abs(steps) - 1
-    goes_in = steps > 0
-    ops = np.where(goes_in, items[PUT, item], items[TAKE, item])
-    begins = np.where(goes_in, items[PUT_FROM, item], items[TAKE_FROM, item])
+    is_push = steps > 0
+    ops = np.where(is_push, items[PUT, item], items[TAKE, item])
+    begins = np.where(is_push, items[PUT_FROM, item], items[TAKE_FROM, item])
     # Place each take that found nothing right before the first push onto an empty stack that can
     # wait until after that take.
-    ground = np.flatnonzero(since != START)
-    before = np.append(ground, steps.size)[np.searchsorted(since[ground], found[order])]
-    ops = np.insert(ops, before, np.array(empties, np.int64)[order])
-    time = np.maximum.accumulate(np.insert(begins, before, found[order]))
-    brief = np.flatnonzero(items[PUT_BY] >= items[TAKE_FROM])
-    pairs = items[[PUT, TAKE]][:, brief].T.ravel()
+    bottom_pushes = np.flatnonzero(empty_until != MIN_TIME)
+    before = np.append(bottom_pushes, steps.size)[
+        np.searchsorted(empty_until[bottom_pushes], empty_at[order])
+    ]
+    ops = np.insert(ops, before, np.array(empty_takes, np.int64)[order])
+    time = np.maximum.accumulate(np.insert(begins, before, empty_at[order]))
+    instant = np.flatnonzero(items[PUT_BY] >= items[TAKE_FROM])
+    pairs = items[[PUT, TAKE]][:, instant].T.ravel()
     ops, later = np.concatenate((ops, pairs)), np.repeat([0, 1], [ops.size, pairs.size])
-    time = np.concatenate((time, np.repeat(items[TAKE_FROM, brief], 2)))
+    time = np.concatenate((time, np.repeat(items[TAKE_FROM, instant], 2)))
     order = np.lexsort((np.arange(ops.size), later, time))
     return np.asarray(ops[order][ops[order] >= 0])
 
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, result, values, codes, named
+    starts, kind, outcome, invoked, completed, argument, result, values, codes, culprits
 ):
-    maker = np.full(values + 1, -1, dtype=np.int64)
+    putter = np.full(values + 1, -1, dtype=np.int64)
     taker = np.full(values + 1, -1, dtype=np.int64)
     items = np.empty((6, kind.size), dtype=np.int64)
-    empties = np.empty(kind.size, dtype=np.int64)
-    unsure = np.empty(kind.size, dtype=np.int64)
+    empty_takes = np.empty(kind.size, dtype=np.int64)
+    indeterminate_takes = np.empty(kind.size, dtype=np.int64)
     for key in range(starts.size - 1):
-        code, many, empty, jokers = pair(
+        code, item_count, empty_count, indeterminate_count = match_items(
             starts[key], starts[key + 1], kind, outcome, invoked, completed, argument, result,
-            maker, taker, items, empties, unsure, named[key],
+            putter, taker, items, empty_takes, indeterminate_takes, culprits[key],
         )  # fmt: skip
-        if code == FINE:
-            if not empties_fit(items, many, empties, empty, invoked, completed, named[key]):
-                code = EMPTY
+        if code == VALID:
+            if not empty_takes_fit(
+                items, item_count, empty_takes, empty_count, invoked, completed, culprits[key]
+            ):
+                code = FALSE_EMPTY
             else:
-                mine = _held(items, many)
-                steps = np.empty(2 * mine.shape[1], dtype=np.int64)
-                _, low, high = _unstack(mine, steps, np.empty_like(steps))
+                lasting = _lasting_items(items, item_count)
+                steps = np.empty(2 * lasting.shape[1], dtype=np.int64)
+                _, low, high = _fill_stack_order(lasting, steps, np.empty_like(steps))
                 if low < high:
-                    code = ORDER
-            if code != FINE and jokers > 0:
-                code = SEARCH
+                    code = WRONG_ORDER
+            if code != VALID and indeterminate_count > 0:
+                code = NEEDS_SEARCH
         codes[key] = code
 
 
 @jit
-def _held(items, many):  # type: ignore[no-untyped-def]
+def _lasting_items(items, item_count):  # type: ignore[no-untyped-def]
     """Return the items that must stay on the stack for some time, sorted by the end of their push.
 
     Such an item was never popped, or its pop began after its push had ended. An item whose push and
     pop overlap needs no check: it can be pushed and popped at one instant.
     """
-    order = ascending(items[PUT_BY, :many])
-    mine = np.empty((6, many), dtype=np.int64)
+    order = argsort(items[PUT_BY, :item_count])
+    lasting = np.empty((6, item_count), dtype=np.int64)
     count = 0
     for item in order:
         if items[PUT_BY, item] < items[TAKE_FROM, item]:
-            mine[:, count] = items[:, item]
+            lasting[:, count] = items[:, item]
             count += 1
-    return mine[:, :count].copy()
+    return lasting[:, :count].copy()
 
 
 @jit
-def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
+def _fill_stack_order(items, steps, empty_until):  # type: ignore[no-untyped-def]
     """Order the pushes and pops: pick an item that can lie at the bottom, then order the rest.
 
-    Fill ``steps`` with the order (``i + 1`` pushes item i, ``-i - 1`` pops it), and ``since`` with
-    times (see ``_unstacked``). Picking item i sets ``items[PUT, i]`` to -1. Return (step count,
+    Fill ``steps`` with the order (``i + 1`` pushes item i, ``-i - 1`` pops it), and ``empty_until`` with
+    times (see ``_stack_order``). Picking item i sets ``items[PUT, i]`` to -1. Return (step count,
     low, high): no unpicked item in ``low:high`` can lie at the bottom; both are 0 on success.
     """
-    many = items.shape[1]
-    covered = np.zeros(many + 1, dtype=np.int64)
-    reach = np.empty(many, dtype=np.int64)
-    for item in range(many):
-        reach[item] = first_from(items[PUT_BY], items[TAKE_FROM, item])
-    for item in range(many):
+    item_count = items.shape[1]
+    covered = np.zeros(item_count + 1, dtype=np.int64)
+    reach = np.empty(item_count, dtype=np.int64)
+    for item in range(item_count):
+        reach[item] = lower_bound(items[PUT_BY], items[TAKE_FROM, item])
+    for item in range(item_count):
         covered[item + 1] += 1
         covered[reach[item]] -= 1
-    cover, delta = tree_of_sums(np.cumsum(covered[:many]))
-    ends = tree_of(items[TAKE_FROM])
-    early = tree_of(-items[PUT_FROM])
-    bottoms = tree_of(np.full(many, START, dtype=np.int64))
-    following = np.arange(many + 1)
+    cover, delta = build_min_tree(np.cumsum(covered[:item_count]))
+    ends = build_max_tree(items[TAKE_FROM])
+    early = build_max_tree(-items[PUT_FROM])
+    bottoms = build_max_tree(np.full(item_count, MIN_TIME, dtype=np.int64))
+    next_item = np.arange(item_count + 1)
     # ``work`` is a stack of tasks: (low, high) arranges a piece, and (item, -1) pops that item. A
     # piece is a range of items between two moments at which the stack may be empty.
-    work = np.empty((many + 2, 2), dtype=np.int64)
-    work[0, 0], work[0, 1], todo = 0, many, 1
+    work = np.empty((item_count + 2, 2), dtype=np.int64)
+    work[0, 0], work[0, 1], todo = 0, item_count, 1
     count, depth = 0, 0
-    opened = np.zeros(many, dtype=np.bool_)
+    opened = np.zeros(item_count, dtype=np.bool_)
     while todo > 0:
         todo -= 1
         low, high = work[todo, 0], work[todo, 1]
         if high < 0:
-            steps[count], since[count] = -1 - low, START
+            steps[count], empty_until[count] = -1 - low, MIN_TIME
             count, depth = count + 1, depth - 1
             continue
-        low = last_of(following, low)
+        low = find_root(next_item, low)
         if low >= high:
             continue
         # The stack may always be empty at the start of a piece, so do not split the piece there.
         if not opened[low]:
             opened[low] = True
-            add(cover, delta, low, low + 1, NOWHERE)
+            range_add(cover, delta, low, low + 1, INFINITY)
         split = first_zero(cover, delta)
         if split < high:
             work[todo, 0], work[todo, 1] = split, high
@@ -266,23 +272,23 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
         # An item can be at the bottom only if its push began by the first push's deadline.
         first = items[PUT_BY, low]
         while True:
-            item = greatest(early, low, high)
+            item = range_argmax(early, low, high)
             if early[early.size // 2 + item] < -first:
                 break
-            put(early, item, START)
-            put(bottoms, item, items[TAKE_BY, item])
-        bottom = greatest(bottoms, low, high)
-        last = greatest(ends, low, high)
+            set_leaf(early, item, MIN_TIME)
+            set_leaf(bottoms, item, items[TAKE_BY, item])
+        bottom = range_argmax(bottoms, low, high)
+        last = range_argmax(ends, low, high)
         if bottoms[bottoms.size // 2 + bottom] < items[TAKE_FROM, last]:
             return count, low, high
-        steps[count], since[count] = bottom + 1, first if depth == 0 else START
+        steps[count], empty_until[count] = bottom + 1, first if depth == 0 else MIN_TIME
         count, depth = count + 1, depth + 1
         items[PUT, bottom] = -1
-        following[bottom] = bottom + 1
-        put(ends, bottom, START)
-        put(bottoms, bottom, START)
-        add(cover, delta, bottom + 1, reach[bottom], -1)
-        add(cover, delta, bottom, bottom + 1, NOWHERE)
+        next_item[bottom] = bottom + 1
+        set_leaf(ends, bottom, MIN_TIME)
+        set_leaf(bottoms, bottom, MIN_TIME)
+        range_add(cover, delta, bottom + 1, reach[bottom], -1)
+        range_add(cover, delta, bottom, bottom + 1, INFINITY)
         work[todo, 0], work[todo, 1] = bottom, -1
         work[todo + 1, 0], work[todo + 1, 1] = low, high
         todo += 2

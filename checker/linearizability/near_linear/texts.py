@@ -35,19 +35,19 @@ from hearsay.histories.columns import FUNCTIONS, NO_VALUE
 _READ, _WRITE, _APPEND = range(3)
 
 _AMBIGUOUS: Final = Undecided(reason="several sequences of writes and appends fit the same read")
-_FOREIGN: Final = Undecided(reason="a call is not a read, write or append of a string")
-_NOBODY: Final = "no sequence of the writes and appends produces the text that was read"
-_APART: Final = "a string was appended only once, but reads show it after two different prefixes"
+_UNSUPPORTED: Final = Undecided(reason="a call is not a read, write or append of a string")
+_UNWRITTEN: Final = "no sequence of the writes and appends produces the text that was read"
+_DIVERGED: Final = "a string was appended only once, but reads show it after two different prefixes"
 _STALE: Final = "the read misses an earlier, completed update that nothing had overwritten"
 
-_TWICE: Final = -1
+_MANY_WRITERS: Final = -1
 """A marker used instead of an op's index when several ops could have supplied a piece of text.
 
 It marks a piece that was written or appended twice, and the empty string, which fits anywhere.
 """
 
 
-class _Made(NamedTuple):
+class _Derivation(NamedTuple):
     """One step in the making of a string that was read, such as appending "b" to "a".
 
     ``row`` is the index of the write or append. ``before`` is the string that it extended ("a"), or
@@ -63,12 +63,12 @@ class _Made(NamedTuple):
 class _Calls(NamedTuple):
     """Three lists with one entry per op: its kind of call, its outcome, and its string.
 
-    ``said`` has the string that the op wrote, appended or read, as an index into ``Rows.values``.
+    ``value`` has the string that the op wrote, appended or read, as an index into ``Rows.values``.
     """
 
     kind: list[int]
     outcome: list[int]
-    said: list[int]
+    value: list[int]
 
 
 def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounterexample]]:
@@ -84,56 +84,58 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
 
     Cost: O(n log n), and the length of all distinct texts that were read.
     """
-    first = str(initial or "")
+    initial_text = str(initial or "")
     numbers: dict[Value, int] = {}
     names = ("f", "argument", "expected", "result")
     as_register = {name: np.full(rows.row.size, NO_VALUE, dtype=np.int64) for name in names}
     as_register["f"][:] = FUNCTIONS.index("read")
-    special: dict[int, Answer[PatternCounterexample]] = {}
+    decided: dict[int, Answer[PatternCounterexample]] = {}
     kind = rows.kinds("read", "write", "append")
-    said = np.where(kind == _READ, rows.result, rows.argument)
-    calls_by_row = _Calls(kind.tolist(), rows.outcome.tolist(), said.tolist())
-    keys = [_Key(rows, calls_by_row, key, first) for key in range(rows.keys)]
+    value_ids = np.where(kind == _READ, rows.result, rows.argument)
+    calls_by_row = _Calls(kind.tolist(), rows.outcome.tolist(), value_ids.tolist())
+    keys = [_KeyHistory(rows, calls_by_row, key, initial_text) for key in range(rows.key_count)]
     for key, calls in enumerate(keys):
-        problem = calls.problem()
+        problem = calls.derive_reads()
         if problem is _AMBIGUOUS:
             problem = calls.stale_read(rows) or problem
         if problem is not None:
-            special[key] = problem
+            decided[key] = problem
             continue
-        for row, function, *values in calls.of_register():
+        for row, function, *values in calls.as_register_ops():
             as_register["f"][row] = FUNCTIONS.index(function)
             for name, value in zip(names[1:], values, strict=True):
                 if value is not None:
                     as_register[name][row] = numbers.setdefault(value, len(numbers))
-    answers = registers.decide_keys(replace(rows, values=tuple(numbers), **as_register), first)
+    answers = registers.decide_keys(
+        replace(rows, values=tuple(numbers), **as_register), initial_text
+    )
     return [
-        special.get(key)
+        decided.get(key)
         or (calls.add_reads(answer) if isinstance(answer, PatternCounterexample) else answer)
         for key, (calls, answer) in enumerate(zip(keys, answers, strict=True))
     ]
 
 
-class _Key:
+class _KeyHistory:
     """The operations on one key, and the writes and appends that produced each read's answer."""
 
     def __init__(self, rows: Rows, calls: _Calls, key: int, initial: str) -> None:
         self._initial = initial
-        self._kind, self._outcome, said = calls
+        self._kind, self._outcome, value_ids = calls
         self._rows = [row for row in range(*rows.span(key)) if self._outcome[row] != FAILED]
-        values = {row: rows.values[said[row]] for row in self._rows if said[row] >= 0}
+        values = {row: rows.values[value_ids[row]] for row in self._rows if value_ids[row] >= 0}
         self._text = {row: "" if value is None else value for row, value in values.items()}
-        self._makers: tuple[dict[Value, int], ...] = ({}, {}, {})
+        self._writers: tuple[dict[Value, int], ...] = ({}, {}, {})
         for row in self._rows:
-            made = self._makers[self._kind[row]]
+            writers = self._writers[self._kind[row]]
             text = self._text.get(row)
-            made[text] = _TWICE if text in made or text == "" else row
-        self._lengths = sorted({len(str(text)) for text in self._makers[_APPEND] if text})
-        self._made: dict[str, _Made] = {}
-        self._place: dict[int, str] = {}
+            writers[text] = _MANY_WRITERS if text in writers or text == "" else row
+        self._lengths = sorted({len(str(text)) for text in self._writers[_APPEND] if text})
+        self._derivations: dict[str, _Derivation] = {}
+        self._text_after: dict[int, str] = {}
         self._possible: dict[str, bool] = {}
 
-    def problem(self) -> Answer[PatternCounterexample] | None:
+    def derive_reads(self) -> Answer[PatternCounterexample] | None:
         """Explain each read's answer as one write followed by appends; return None on success.
 
         Otherwise return the key's verdict: a ``PatternCounterexample``, or ``Undecided``.
@@ -141,51 +143,57 @@ class _Key:
         if any(self._kind[row] < 0 for row in self._rows) or not all(
             isinstance(text, str) for text in self._text.values()
         ):
-            return _FOREIGN
-        if any(self._initial.endswith(str(piece)) for piece in self._makers[_APPEND]):
+            return _UNSUPPORTED
+        if any(self._initial.endswith(str(piece)) for piece in self._writers[_APPEND]):
             return _AMBIGUOUS  # An append is empty, or may produce the initial text again.
         for row in self._rows:
             if self._kind[row] == _READ and self._outcome[row] == OK:
-                problem = self._explain(str(self._text[row]), row)
+                problem = self._derive(str(self._text[row]), row)
                 if problem is not None:
                     return problem
         return None
 
-    def _explain(self, text: str, reader: int) -> Answer[PatternCounterexample] | None:
+    def _derive(self, text: str, reader: int) -> Answer[PatternCounterexample] | None:
         """Record which write and appends produced ``text``; ``reader`` is the index of its read.
 
         Return None on success, ``Undecided`` if the text can be composed in several ways, or a
         ``PatternCounterexample`` if no composition is consistent.
         """
-        whole = text
-        while text != self._initial and text not in self._made:
-            writer = self._makers[_WRITE].get(text)
-            ends = self._ends(text)
-            if (writer is not None) + len(ends) > 1:
+        full_text = text
+        while text != self._initial and text not in self._derivations:
+            writer = self._writers[_WRITE].get(text)
+            suffixes = self._appended_suffixes(text)
+            if (writer is not None) + len(suffixes) > 1:
                 # "5,12," ends with "2," as well as with "12,", but nothing can produce "5,1".
-                ends = [end for end in ends if self._is_possible(text[: -len(end)])]
-            if (writer is not None) + len(ends) > 1:
+                suffixes = [
+                    suffix for suffix in suffixes if self._is_possible(text[: -len(suffix)])
+                ]
+            if (writer is not None) + len(suffixes) > 1:
                 return _AMBIGUOUS
-            row = self._makers[_APPEND][ends[0]] if ends else writer
-            if row == _TWICE:
+            row = self._writers[_APPEND][suffixes[0]] if suffixes else writer
+            if row == _MANY_WRITERS:
                 return _AMBIGUOUS
             if row is None:
-                return counterexample_of(self._behind(whole), [reader], _NOBODY)
-            self._made[text] = _Made(row, text[: -len(ends[0])] if ends else None, reader)
-            if ends:
-                other = self._place.setdefault(row, text)
+                return counterexample_of(self._source_rows(full_text), [reader], _UNWRITTEN)
+            self._derivations[text] = _Derivation(
+                row, text[: -len(suffixes[0])] if suffixes else None, reader
+            )
+            if suffixes:
+                other = self._text_after.setdefault(row, text)
                 if other != text:
-                    readers = [self._made[other].reader, reader]
-                    evidence = self._behind(whole) | self._behind(str(self._text[readers[0]]))
-                    return counterexample_of(evidence, readers, _APART)
-                text = text[: -len(ends[0])]
-        is_written = self._initial in self._makers[_WRITE]
+                    readers = [self._derivations[other].reader, reader]
+                    evidence = self._source_rows(full_text) | self._source_rows(
+                        str(self._text[readers[0]])
+                    )
+                    return counterexample_of(evidence, readers, _DIVERGED)
+                text = text[: -len(suffixes[0])]
+        is_written = self._initial in self._writers[_WRITE]
         return _AMBIGUOUS if text == self._initial and is_written else None
 
-    def _ends(self, text: str) -> list[str]:
+    def _appended_suffixes(self, text: str) -> list[str]:
         """Return the suffixes of ``text`` that some op appended."""
-        ends = (text[-size:] for size in self._lengths if size <= len(text))
-        return [end for end in ends if end in self._makers[_APPEND]]
+        suffixes = (text[-size:] for size in self._lengths if size <= len(text))
+        return [suffix for suffix in suffixes if suffix in self._writers[_APPEND]]
 
     def _is_possible(self, text: str) -> bool:
         """Return whether zero or more appends turn the initial or a written value into ``text``."""
@@ -193,12 +201,12 @@ class _Key:
         pending = [text]
         while text not in possible:
             top = pending[-1]
-            rests = [top[: -len(end)] for end in self._ends(top)]
-            if unknown := [rest for rest in rests if rest not in possible]:
+            prefixes = [top[: -len(suffix)] for suffix in self._appended_suffixes(top)]
+            if unknown := [prefix for prefix in prefixes if prefix not in possible]:
                 pending += unknown
             else:
-                is_start = top == self._initial or top in self._makers[_WRITE]
-                possible[pending.pop()] = is_start or any(possible[rest] for rest in rests)
+                is_start = top == self._initial or top in self._writers[_WRITE]
+                possible[pending.pop()] = is_start or any(possible[prefix] for prefix in prefixes)
         return possible[text]
 
     def stale_read(self, rows: Rows) -> PatternCounterexample | None:
@@ -224,37 +232,37 @@ class _Key:
             earlier = (writes[at] for at in reversed(range(begun)))
             starts = (write for write in earlier if text.startswith(str(self._text[write])))
             if all(ended[write] < invoked[newest] for write in starts):
-                made = (row for row in self._rows if self._kind[row] != _READ)
+                writers = (row for row in self._rows if self._kind[row] != _READ)
                 parts = {
-                    r for r in made if invoked[r] <= ended[read] and str(self._text[r]) in text
+                    r for r in writers if invoked[r] <= ended[read] and str(self._text[r]) in text
                 }
                 return counterexample_of(parts, [read, newest], _STALE)
         return None
 
-    def _behind(self, text: str) -> set[int]:
+    def _source_rows(self, text: str) -> set[int]:
         """Return the indices of the write and appends whose values concatenate to ``text``.
 
-        Only those that ``_explain`` has identified so far are included.
+        Only those that ``_derive`` has identified so far are included.
         """
         rows = set()
-        while text in self._made:
-            made = self._made[text]
-            rows.add(made.row)
-            if made.before is None:
+        while text in self._derivations:
+            derivation = self._derivations[text]
+            rows.add(derivation.row)
+            if derivation.before is None:
                 break
-            text = made.before
+            text = derivation.before
         return rows
 
     def add_reads(self, counterexample: PatternCounterexample) -> PatternCounterexample:
         """Add to ``counterexample`` the reads that show which string each append extended."""
         evidence = set(counterexample.evidence)
         for row in counterexample.evidence:
-            if row in self._place:
-                reader = self._made[self._place[row]].reader
-                evidence |= {reader, *self._behind(str(self._text[reader]))}
+            if row in self._text_after:
+                reader = self._derivations[self._text_after[row]].reader
+                evidence |= {reader, *self._source_rows(str(self._text[reader]))}
         return counterexample_of(evidence, counterexample.core, counterexample.hint)
 
-    def of_register(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
+    def as_register_ops(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
         """Yield each op as a register op: (index, function, argument, cas's old value, result)."""
         for row in self._rows:
             text = self._text.get(row)
@@ -262,9 +270,9 @@ class _Key:
                 yield row, "read", None, None, text
             elif self._kind[row] == _WRITE:
                 yield row, "write", text, None, None
-            elif row in self._place:
-                after = self._place[row]
-                before = self._made[after].before
+            elif row in self._text_after:
+                after = self._text_after[row]
+                before = self._derivations[after].before
                 yield row, "cas", after, before, before if self._outcome[row] == OK else None
             else:
                 # Nobody saw this text, so it gets a value that no other operation has.

@@ -2,7 +2,7 @@
 
 Two operations *touch* if one begins at the very moment at which the other ends. By their times
 alone they count as concurrent. That is wrong if one process ran both, since their order is then
-known. ``spread`` replaces times by ranks that differ wherever the order of a process demands it.
+known. ``break_ties`` replaces times by ranks that differ wherever the order of a process demands it.
 
 Example: a process writes 1 in [0, 5] and then reads nil in [5, 9]. These times allow the read to
 come first. Their ranks, [1, 2] and [3, 4], do not.
@@ -20,19 +20,19 @@ from hearsay.checker.linearizability.near_linear.base import Rows
 from hearsay.histories.columns import Int64s
 
 
-def touching(rows: Rows) -> Int64s:
+def keys_with_ties(rows: Rows) -> Int64s:
     """Return the keys on which a process began an operation just as its previous one ended."""
     process = rows.process
     bound = int(process.max(initial=0)) + 1
     if bound > 8 * process.size + 1024:  # The process numbers are too sparse for a table.
-        names, process = np.unique(process, return_inverse=True)
-        bound = names.size
+        process_ids, process = np.unique(process, return_inverse=True)
+        bound = process_ids.size
     level = np.zeros(process.size, dtype=np.int64)
-    keys = _levels(rows.starts, rows.invoked, rows.completed, process, bound, level)
+    keys = _tie_levels(rows.starts, rows.invoked, rows.completed, process, bound, level)
     return np.flatnonzero(keys)
 
 
-def spread(rows: Rows, keys: Sequence[int]) -> Rows:
+def break_ties(rows: Rows, keys: Sequence[int]) -> Rows:
     """Replace timestamps by ranks, so that each op ends strictly before its process's next op.
 
     Only the ops on ``keys`` are returned. For example, if one process runs ops in [0, 5] and [5,
@@ -44,10 +44,10 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
     """
     pieces = [np.arange(*rows.span(key)) for key in keys]
     sizes = [piece.size for piece in pieces]
-    chosen = rows.only(np.concatenate(pieces), np.concatenate(([0], np.cumsum(sizes))))
-    names, process = np.unique(chosen.process, return_inverse=True)
+    chosen = rows.select(np.concatenate(pieces), np.concatenate(([0], np.cumsum(sizes))))
+    process_ids, process = np.unique(chosen.process, return_inverse=True)
     level = np.zeros(process.size, dtype=np.int64)
-    _levels(chosen.starts, chosen.invoked, chosen.completed, process, names.size, level)
+    _tie_levels(chosen.starts, chosen.invoked, chosen.completed, process, process_ids.size, level)
     ended = np.where(chosen.completed == chosen.invoked, level + 1, 1)
     times = np.concatenate((chosen.invoked, chosen.completed))
     levels = np.concatenate((level, ended))
@@ -62,11 +62,11 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
     key = np.repeat(np.arange(len(sizes)), sizes)
     by_invocation = np.lexsort((invoked, key))
     moved = replace(chosen, invoked=invoked, completed=completed)
-    return moved.only(by_invocation, chosen.starts)
+    return moved.select(by_invocation, chosen.starts)
 
 
 @jit
-def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
+def _tie_levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
     """Fill ``level`` with a tie-breaker that orders each invocation among simultaneous events.
 
     The caller gives completions the level 1, so the default of 0 sorts an invocation before them.
@@ -75,14 +75,14 @@ def _levels(starts, invoked, completed, process, processes, level):  # type: ign
 
     Return an array with one flag per key: true if any op on that key got a level above 0.
     """
-    touched = np.zeros(starts.size - 1, dtype=np.bool_)
+    has_ties = np.zeros(starts.size - 1, dtype=np.bool_)
     latest = np.full(processes, -1, dtype=np.int64)
     for key in range(starts.size - 1):
-        for at in range(starts[key], starts[key + 1]):
-            before = latest[process[at]]
-            if before >= starts[key] and completed[before] >= invoked[at]:
-                touched[key] = True
+        for i in range(starts[key], starts[key + 1]):
+            before = latest[process[i]]
+            if before >= starts[key] and completed[before] >= invoked[i]:
+                has_ties[key] = True
                 began = level[before] if invoked[before] == completed[before] else 0
-                level[at] = began + 2
-            latest[process[at]] = at
-    return touched
+                level[i] = began + 2
+            latest[process[i]] = i
+    return has_ties

@@ -15,38 +15,38 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.kernels.jit import inner_jit
-from hearsay.checker.linearizability.near_linear.base import START
+from hearsay.checker.linearizability.near_linear.base import MIN_TIME
 
-NOWHERE: Final = 2**40
+INFINITY: Final = 2**40
 """A huge number. Add it to a leaf of a segment tree to make ``first_zero`` skip that leaf."""
 
 
 @inner_jit
-def tree_of(numbers):  # type: ignore[no-untyped-def]
-    """Return a segment tree for range maxima; unused leaves hold the smallest int64, ``START``."""
+def build_max_tree(numbers):  # type: ignore[no-untyped-def]
+    """Return a segment tree for range maxima; unused leaves hold the smallest int64, ``MIN_TIME``."""
     size = 1
     while size < numbers.size:
         size *= 2
-    tree = np.full(2 * size, START, dtype=np.int64)
+    tree = np.full(2 * size, MIN_TIME, dtype=np.int64)
     tree[size : size + numbers.size] = numbers
-    for at in range(size - 1, 0, -1):
-        tree[at] = max(tree[2 * at], tree[2 * at + 1])
+    for i in range(size - 1, 0, -1):
+        tree[i] = max(tree[2 * i], tree[2 * i + 1])
     return tree
 
 
 @inner_jit
-def put(tree, at, number):  # type: ignore[no-untyped-def]
-    """Set leaf number ``at`` to ``number``, in a tree made by ``tree_of``."""
-    at += tree.size // 2
-    tree[at] = number
-    at //= 2
-    while at >= 1:
-        tree[at] = max(tree[2 * at], tree[2 * at + 1])
-        at //= 2
+def set_leaf(tree, i, number):  # type: ignore[no-untyped-def]
+    """Set leaf number ``i`` to ``number``, in a tree made by ``build_max_tree``."""
+    i += tree.size // 2
+    tree[i] = number
+    i //= 2
+    while i >= 1:
+        tree[i] = max(tree[2 * i], tree[2 * i + 1])
+        i //= 2
 
 
 @inner_jit
-def greatest(tree, low, high):  # type: ignore[no-untyped-def]
+def range_argmax(tree, low, high):  # type: ignore[no-untyped-def]
     """Return the position of the greatest number in the non-empty range ``low..high - 1``."""
     size = tree.size // 2
     left, right = low + size, high + size
@@ -68,8 +68,8 @@ def greatest(tree, low, high):  # type: ignore[no-untyped-def]
 
 
 @inner_jit
-def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
-    """Build a segment tree over ``numbers`` for the functions ``add`` and ``first_zero``.
+def build_min_tree(numbers):  # type: ignore[no-untyped-def]
+    """Build a segment tree over ``numbers`` for the functions ``range_add`` and ``first_zero``.
 
     Return two arrays. In the first, each node holds the minimum of its range. The second holds the
     amounts that were added to a node's whole range, but not passed down to its children.
@@ -77,18 +77,18 @@ def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
     size = 1
     while size < numbers.size:
         size *= 2
-    tree = np.full(2 * size, NOWHERE, dtype=np.int64)
+    tree = np.full(2 * size, INFINITY, dtype=np.int64)
     tree[size : size + numbers.size] = numbers
-    for at in range(size - 1, 0, -1):
-        tree[at] = min(tree[2 * at], tree[2 * at + 1])
+    for i in range(size - 1, 0, -1):
+        tree[i] = min(tree[2 * i], tree[2 * i + 1])
     return tree, np.zeros(2 * size, dtype=np.int64)
 
 
 @inner_jit
-def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
+def range_add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
     """Add ``number`` to each leaf in ``low..high - 1`` of a segment tree.
 
-    ``tree`` and ``delta`` (its lazy range additions) are the two arrays from ``tree_of_sums``.
+    ``tree`` and ``delta`` (its lazy range additions) are the two arrays from ``build_min_tree``.
     """
     size = tree.size // 2
     left, right = low + size, high + size
@@ -108,40 +108,40 @@ def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
         left //= 2
         right //= 2
     for leaf in (first, last):
-        at = leaf // 2
-        while at >= 1:
-            tree[at] = min(tree[2 * at], tree[2 * at + 1]) + delta[at]
-            at //= 2
+        i = leaf // 2
+        while i >= 1:
+            tree[i] = min(tree[2 * i], tree[2 * i + 1]) + delta[i]
+            i //= 2
 
 
 @inner_jit
 def first_zero(tree, delta):  # type: ignore[no-untyped-def]
     """Return the position of the first leaf that is zero, or the number of leaves if none is.
 
-    ``tree`` and ``delta`` are the two arrays from ``tree_of_sums``. No leaf may be negative.
+    ``tree`` and ``delta`` are the two arrays from ``build_min_tree``. No leaf may be negative.
     """
     size = tree.size // 2
     if tree[1] != 0:
         return size
-    at, sought = 1, 0
-    while at < size:
-        sought -= delta[at]
-        at = 2 * at if tree[2 * at] == sought else 2 * at + 1
-    return at - size
+    i, target = 1, 0
+    while i < size:
+        target -= delta[i]
+        i = 2 * i if tree[2 * i] == target else 2 * i + 1
+    return i - size
 
 
 @inner_jit
-def last_of(following, at):  # type: ignore[no-untyped-def]
-    """Follow the links in ``following`` from ``at``; return the entry that links to itself.
+def find_root(parent, i):  # type: ignore[no-untyped-def]
+    """Follow the links in ``parent`` from ``i``; return the entry that links to itself.
 
     Afterwards every link on the path points straight to the end, so that long chains are walked
     only once.
     """
-    last = at
-    while following[last] != last:
-        last = following[last]
-    while following[at] != last:
-        after = following[at]
-        following[at] = last
-        at = after
-    return last
+    root = i
+    while parent[root] != root:
+        root = parent[root]
+    while parent[i] != root:
+        after = parent[i]
+        parent[i] = root
+        i = after
+    return root

@@ -22,14 +22,14 @@ from hearsay.histories.op import Op, answer_of
 
 
 @dataclass(slots=True)
-class _Demand:
+class _PendingReads:
     """The operations that saw a given value, and whose completion the search has not reached yet.
 
-    ``open`` is a bitmask of those whose invocation it has reached; ``to_come`` counts the rest.
+    ``in_flight`` is a bitmask of those whose invocation it has reached; ``future`` counts the rest.
     """
 
-    to_come: int = 0
-    open: int = 0
+    future: int = 0
+    in_flight: int = 0
 
 
 class LookAhead:
@@ -37,16 +37,16 @@ class LookAhead:
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         """Prepare for a search; ``ops`` must include every operation that the search will meet."""
-        installers = Counter(model.installs(op.call, answer_of(op)) for op in ops)
-        installers[model.initial] += 1
+        writers = Counter(model.installs(op.call, answer_of(op)) for op in ops)
+        writers[model.initial] += 1
         self._model = model
-        self._wanted = {model.needs(op.call, answer_of(op)) for op in ops}
-        self._demands: dict[Hashable, _Demand] = {}
+        self._values_read = {model.needs(op.call, answer_of(op)) for op in ops}
+        self._pending_reads: dict[Hashable, _PendingReads] = {}
         for op in ops:
-            value = self._found(op)
-            if value is not None and installers[value] == 1:
-                self._demands.setdefault(value, _Demand()).to_come += 1
-        self.hidden = 0
+            value = self._value_read(op)
+            if value is not None and writers[value] == 1:
+                self._pending_reads.setdefault(value, _PendingReads()).future += 1
+        self.unread_writes = 0
         """A bitmask of the writes in flight whose value no operation reads or expects."""
 
     def record_invocation(self, op: Op, bit: int) -> None:
@@ -54,28 +54,31 @@ class LookAhead:
 
         ``bit`` is a power of two that represents ``op`` in the search's bitmasks until it returns.
         """
-        demand = self._demands.get(self._found(op))
-        if demand is not None:
-            demand.to_come -= 1
-            demand.open |= bit
-        if self.is_blind(op) and self._model.installs(op.call, answer_of(op)) not in self._wanted:
-            self.hidden |= bit
+        reads = self._pending_reads.get(self._value_read(op))
+        if reads is not None:
+            reads.future -= 1
+            reads.in_flight |= bit
+        if (
+            self.is_blind(op)
+            and self._model.installs(op.call, answer_of(op)) not in self._values_read
+        ):
+            self.unread_writes |= bit
 
     def record_return(self, op: Op, bit: int) -> None:
         """Note that ``op`` completed, which frees the ``bit`` that stood for it."""
-        demand = self._demands.get(self._found(op))
-        if demand is not None:
-            demand.open &= ~bit
-        self.hidden &= ~bit
+        reads = self._pending_reads.get(self._value_read(op))
+        if reads is not None:
+            reads.in_flight &= ~bit
+        self.unread_writes &= ~bit
 
-    def is_dead(self, left: Hashable, linearized: int) -> bool:
+    def is_dead_end(self, value: Hashable, linearized: int) -> bool:
         """Return whether overwriting the current value now would make some answer impossible.
 
-        ``left`` is the current value. ``linearized`` is a bitmask of the ops in flight that have
+        ``value`` is the current value. ``linearized`` is a bitmask of the ops in flight that have
         already taken effect.
         """
-        demand = self._demands.get(left)
-        return demand is not None and (demand.to_come > 0 or bool(demand.open & ~linearized))
+        reads = self._pending_reads.get(value)
+        return reads is not None and (reads.future > 0 or bool(reads.in_flight & ~linearized))
 
     def is_blind(self, op: Op) -> bool:
         """Return whether ``op`` overwrites the value unconditionally, as a plain write does."""
@@ -85,5 +88,5 @@ class LookAhead:
             and self._model.installs(op.call, answer) is not None
         )
 
-    def _found(self, op: Op) -> Hashable:
+    def _value_read(self, op: Op) -> Hashable:
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None

@@ -17,10 +17,10 @@ from hearsay.checker.models.queues import Queue, QueueState
 from hearsay.checker.models.sequences import AppendList, ListState
 from hearsay.histories.call import Call, Dequeue, Enqueue, Failed, Ok, Read
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
-_HOPELESS: Final = Inconsistent("this step contradicts a later answer")
-_ALWAYS: Final = Nanos(-(2**63))
+_PRUNED: Final = Inconsistent("this step contradicts a later answer")
+_MIN_TIME: Final = Nanos(-(2**63))
 
 
 def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
@@ -51,14 +51,14 @@ class _LookAheadList(AppendList):
         )
         lists = (answer for answer in answers if isinstance(answer, tuple))
         longest = max(lists, key=len, default=())
-        self._longest: ListState = tuple(identity(element) for element in longest)
+        self._longest: ListState = tuple(value_key(element) for element in longest)
 
     def step(self, state: ListState, call: Call, outcome: Ok | None) -> ListState | Inconsistent:
         after = super().step(state, call, outcome)
         if isinstance(after, Inconsistent) or len(after) == len(state):
             return after
         at = len(state)
-        return _HOPELESS if at < len(self._longest) and self._longest[at] != after[at] else after
+        return _PRUNED if at < len(self._longest) and self._longest[at] != after[at] else after
 
 
 class _LookAheadQueue(Queue):
@@ -70,37 +70,42 @@ class _LookAheadQueue(Queue):
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:
-        put = Counter(
-            identity(op.call.element)
+        enqueue_counts = Counter(
+            value_key(op.call.element)
             for op in ops
             if isinstance(op.call, Enqueue) and not isinstance(op.outcome, Failed)
         )
-        takings: dict[Hashable, list[Op]] = {}
-        unseen = [Nanos(FOREVER)]
+        dequeues: dict[Hashable, list[Op]] = {}
+        indeterminate_starts = [Nanos(FOREVER)]
         for op in ops:
             if isinstance(op.call, Dequeue) and isinstance(op.outcome, Ok):
                 for element in op.outcome.values:
-                    takings.setdefault(identity(element), []).append(op)
+                    dequeues.setdefault(value_key(element), []).append(op)
             elif isinstance(op.call, Dequeue) and not isinstance(op.outcome, Failed):
-                unseen.append(op.invoked)
-        self._out_from: dict[Hashable, Nanos] = {}
+                indeterminate_starts.append(op.invoked)
+        self._earliest_dequeue: dict[Hashable, Nanos] = {}
         """Maps each element to a time before which it was certainly not dequeued."""
-        self._out_by: dict[Hashable, Nanos] = {}
+        self._latest_dequeue: dict[Hashable, Nanos] = {}
         """The time by which each element had been dequeued, if an answered dequeue returned it."""
-        for name, times in put.items():
-            seen = takings.get(name, ())
+        for name, times in enqueue_counts.items():
+            seen = dequeues.get(name, ())
             if times == 1 and len(seen) == 1:
-                self._out_from[name] = seen[0].invoked
-                self._out_by[name] = seen[0].completed
+                self._earliest_dequeue[name] = seen[0].invoked
+                self._latest_dequeue[name] = seen[0].completed
             elif times == 1 and not seen:
-                self._out_from[name] = min(unseen)
+                self._earliest_dequeue[name] = min(indeterminate_starts)
 
     def step(self, state: QueueState, call: Call, outcome: Ok | None) -> QueueState | Inconsistent:
-        if isinstance(call, Dequeue) and outcome is None and state and state[0] in self._out_by:
-            return _HOPELESS
+        if (
+            isinstance(call, Dequeue)
+            and outcome is None
+            and state
+            and state[0] in self._latest_dequeue
+        ):
+            return _PRUNED
         after = super().step(state, call, outcome)
         if isinstance(call, Enqueue):
-            latest = self._out_by.get(identity(call.element), FOREVER)
-            if any(self._out_from.get(element, _ALWAYS) > latest for element in state):
-                return _HOPELESS
+            latest = self._latest_dequeue.get(value_key(call.element), FOREVER)
+            if any(self._earliest_dequeue.get(element, _MIN_TIME) > latest for element in state):
+                return _PRUNED
         return after

@@ -31,10 +31,10 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.search.look_ahead import LookAhead
-from hearsay.checker.model import Inconsistent, Model, State, ValueModel, has_values
+from hearsay.checker.model import Inconsistent, Model, State, ValueModel, is_value_model
 from hearsay.histories.call import Failed, Ok, fields_of
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Int64s
@@ -58,7 +58,7 @@ class DeadEnd:
     answer: str = ""
 
 
-class Stretch(Protocol):
+class Excerpt(Protocol):
     """A time interval whose operations have no linearization, whatever the initial value.
 
     An operation in flight at the start of the interval may have taken effect before the start.
@@ -70,7 +70,7 @@ class Stretch(Protocol):
         ...
 
     @property
-    def left_open(self) -> bool:
+    def gave_up(self) -> bool:
         """Return whether any check of a subset of the ops ran out of time or memory."""
         ...
 
@@ -90,24 +90,24 @@ class SearchCounterexample(NotLinearizable):
             looks ahead stops as soon as it sees that a later answer cannot be explained.
         explained: Number of operations that had completed before ``op``.
         dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
-        nearby: An excerpt of the history that is not linearizable by itself, if one was found.
-        all_ends: True if ``dead_ends`` covers all states that were possible.
+        excerpt: An excerpt of the history that is not linearizable by itself, if one was found.
+        has_all_dead_ends: True if ``dead_ends`` covers all states that were possible.
     """
 
     op: Op
     explained: int
     dead_ends: tuple[DeadEnd, ...]
-    nearby: Stretch | None = None
-    all_ends: bool = True
+    excerpt: Excerpt | None = None
+    has_all_dead_ends: bool = True
 
 
-_LANE: Final = 24
-"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each ``_Kind``."""
+_LANE_BITS: Final = 24
+"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each ``_IndeterminateGroup``."""
 
-_COMPARED_AT_ONCE: Final = 32
+_COMPARISONS_PER_STATE: Final = 32
 """Comparing this many pairs of configurations costs as much budget as making one new one."""
 
-_LOOKS_AT_CLOCK_EVERY: Final = 256
+_STATES_PER_DEADLINE_CHECK: Final = 256
 
 
 def search(
@@ -136,44 +136,46 @@ def search(
 
     Cost: exponential in the number of concurrent ops that change state, linear in the history.
     """
-    relevant = _relevant(ops, model)
-    look_ahead = LookAhead(relevant, model) if looks_ahead and has_values(model) else None
+    relevant = _relevant_ops(ops, model)
+    look_ahead = LookAhead(relevant, model) if looks_ahead and is_value_model(model) else None
     predecessors = _tied_predecessors(relevant)
     state = _Search(model, budget, traced=traced, look_ahead=look_ahead, tied=bool(predecessors))
     return state.run(relevant, predecessors)
 
 
-def _relevant(ops: Sequence[Op], model: Model[State]) -> list[Op]:
+def _relevant_ops(ops: Sequence[Op], model: Model[State]) -> list[Op]:
     """Return the answered ops, and the indeterminate ones whose effect may be noticed."""
-    certain = [op for op in ops if isinstance(op.outcome, Ok)]
-    optional = [
+    answered = [op for op in ops if isinstance(op.outcome, Ok)]
+    indeterminate = [
         op
         for op in ops
         if not isinstance(op.outcome, Ok | Failed) and not model.observes_only(op.call, None)
     ]
-    if has_values(model):
-        optional = _noticed(certain, optional, model)
-    return sorted([*certain, *optional], key=lambda op: op.index)
+    if is_value_model(model):
+        indeterminate = _observed_indeterminate_ops(answered, indeterminate, model)
+    return sorted([*answered, *indeterminate], key=lambda op: op.index)
 
 
-def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -> list[Op]:
+def _observed_indeterminate_ops(
+    answered: Sequence[Op], indeterminate: Sequence[Op], model: ValueModel
+) -> list[Op]:
     """Return the indeterminate ops whose value an answered op saw, directly or via a cas chain."""
-    seen = {model.needs(op.call, op.outcome) for op in certain if isinstance(op.outcome, Ok)}
-    installers: dict[Hashable, list[Op]] = {}
-    for op in optional:
-        installers.setdefault(model.installs(op.call, None), []).append(op)
-    noticed: list[Op] = []
-    work = [value for value in installers if value in seen]
+    seen = {model.needs(op.call, op.outcome) for op in answered if isinstance(op.outcome, Ok)}
+    writers: dict[Hashable, list[Op]] = {}
+    for op in indeterminate:
+        writers.setdefault(model.installs(op.call, None), []).append(op)
+    observed: list[Op] = []
+    work = [value for value in writers if value in seen]
     while work:
-        for op in installers.pop(work.pop(), ()):
-            noticed.append(op)
+        for op in writers.pop(work.pop(), ()):
+            observed.append(op)
             needed = model.needs(op.call, None)
             if needed is not None:
                 work.append(needed)
-    return noticed
+    return observed
 
 
-class OpenSearch(Generic[State]):
+class IncrementalSearch(Generic[State]):
     """An incremental form of ``search``, fed one event at a time while the history still grows.
 
     Events must come in time order; at equal times, invocations come first. The caller must hold an
@@ -206,15 +208,15 @@ class OpenSearch(Generic[State]):
 
 
 @dataclass(slots=True)
-class _Kind:
+class _IndeterminateGroup:
     """Indeterminate operations with equal calls, which are interchangeable.
 
     Exception: an op that began just as its process's previous op ended must still follow that op,
-    so it is a kind by itself. ``after`` is then the previous op's bit in ``_Search._bits``, else 0.
+    so it is a kind by itself. ``predecessor`` is then the previous op's bit in ``_Search._bits``, else 0.
     """
 
     number: int
-    after: int
+    predecessor: int
     ops: list[Op] = field(default_factory=list)
 
 
@@ -222,31 +224,31 @@ class _Kind:
 class _Entry:
     """The part of a configuration that tracks read-only ops and indeterminate ops.
 
-    ``owed`` is a bitmask of the read-only ops in flight that are not linearized yet. ``used`` packs
-    one counter per group of equal indeterminate ops (``_Kind``): how many have taken effect.
+    ``pending_reads`` is a bitmask of the read-only ops in flight that are not linearized yet. ``used`` packs
+    one counter per group of equal indeterminate ops (``_IndeterminateGroup``): how many have taken effect.
     """
 
-    owed: int
+    pending_reads: int
     used: int
     trail: Trail
 
 
-_Where = TypeVar("_Where", bound=Hashable)
-_Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
+_StateT = TypeVar("_StateT", bound=Hashable)
+_Frontier: TypeAlias = dict[tuple[_StateT, int], list[_Entry]]
 """A set of configurations, grouped by (state, bitmask of linearized state-changing ops)."""
 
 
 @dataclass(slots=True)
-class _Wave(Generic[State]):
+class _Expansion(Generic[State]):
     """The working data for one op's completion, when every configuration must linearize that op.
 
     ``bit`` stands for that op. ``goal`` holds the configurations that have linearized it,
-    ``passed`` those that have not yet, and ``work`` is the queue of ``passed`` ones to expand.
+    ``pending`` those that have not yet, and ``work`` is the queue of ``pending`` ones to expand.
     """
 
     bit: int
     goal: _Frontier[State] = field(default_factory=dict)
-    passed: _Frontier[State] = field(default_factory=dict)
+    pending: _Frontier[State] = field(default_factory=dict)
     work: list[tuple[State, int, _Entry]] = field(default_factory=list)
 
 
@@ -270,20 +272,20 @@ class _Search(Generic[State]):
         self._budget = budget
         self._traced = traced
         self._explored = 0
-        """The work so far: 1 per configuration made, 1 per ``_COMPARED_AT_ONCE`` comparisons."""
-        self._look_at_clock = _LOOKS_AT_CLOCK_EVERY
+        """The work so far: 1 per configuration made, 1 per ``_COMPARISONS_PER_STATE`` comparisons."""
+        self._next_deadline_check = _STATES_PER_DEADLINE_CHECK
         self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
-        self._open: dict[int, Op] = {}
+        self._in_flight: dict[int, Op] = {}
         """The ops in flight whose outcome is ok, keyed by their bits in the search's bitmasks."""
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
-        self._tied = tied
+        self._has_ties = tied
         """True if some op may begin at the very instant at which its process's last op ends."""
-        self._after: dict[int, int] = {}
+        self._predecessors: dict[int, int] = {}
         """Maps op B to op A (as bitmask bits) if a process began B the instant that A ended."""
         self._bits: dict[int, int] = {}
         """Maps the index of each op in flight to the bit that stands for it in bitmasks."""
-        self._kinds: dict[Hashable, _Kind] = {}
+        self._groups: dict[Hashable, _IndeterminateGroup] = {}
         self._guards = 0
 
     def run(
@@ -303,7 +305,7 @@ class _Search(Generic[State]):
 
     def complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         """Handle the completion of ``op``; ``returned`` is the number of earlier completions."""
-        self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
+        self._explored, self._next_deadline_check = 0, _STATES_PER_DEADLINE_CHECK
         return self._complete(op, returned)
 
     def observes_only(self, op: Op) -> bool:
@@ -312,28 +314,28 @@ class _Search(Generic[State]):
     def _complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         before = self._frontier
         try:
-            passed = self._return(op)
-        except _OutOfBudget as out:
-            return Undecided(cause=out.cause, at=op.index, configurations=self._explored)
+            pending = self._return(op)
+        except _OutOfBudget as error:
+            return Undecided(cause=error.cause, op_index=op.index, configurations=self._explored)
         if self._frontier:
             return None
         return SearchCounterexample(
-            op=op, explained=returned, dead_ends=self._dead_ends(op, before, passed)
+            op=op, explained=returned, dead_ends=self._dead_ends(op, before, pending)
         )
 
     # -- invocations
 
     def invoke(self, op: Op, predecessor: int | None) -> None:
         if not isinstance(op.outcome, Ok):
-            self._invoke_optional(op, predecessor)
+            self._invoke_indeterminate(op, predecessor)
             return
-        bit = _lowest_clear(self._open)
-        self._open[bit] = op
+        bit = _lowest_free_bit(self._in_flight)
+        self._in_flight[bit] = op
         self._bits[op.index] = bit
         if self._look_ahead is not None:
             self._look_ahead.record_invocation(op, bit)
         if predecessor is not None:
-            self._after[bit] = self._bits[predecessor]
+            self._predecessors[bit] = self._bits[predecessor]
         if not self._model.observes_only(op.call, op.outcome):
             self._mutators[bit] = op
             return
@@ -341,19 +343,21 @@ class _Search(Generic[State]):
         settled: _Frontier[State] = {}
         for (state, done), entries in self._frontier.items():
             settled[state, done] = [
-                self._settle(state, done, _Entry(entry.owed | bit, entry.used, entry.trail), bit)
+                self._linearize_reads(
+                    state, done, _Entry(entry.pending_reads | bit, entry.used, entry.trail), bit
+                )
                 for entry in entries
             ]
         self._frontier = settled
 
-    def _invoke_optional(self, op: Op, predecessor: int | None) -> None:
+    def _invoke_indeterminate(self, op: Op, predecessor: int | None) -> None:
         after = 0 if predecessor is None else self._bits[predecessor]
-        alike = (type(op.call), *_fields(op), op.index if after else None)
-        kind = self._kinds.get(alike)
-        if kind is None:
-            kind = self._kinds[alike] = _Kind(len(self._kinds), after)
-            self._guards |= 1 << (_LANE * kind.number + _LANE - 1)
-        kind.ops.append(op)
+        signature = (type(op.call), *_fields(op), op.index if after else None)
+        group = self._groups.get(signature)
+        if group is None:
+            group = self._groups[signature] = _IndeterminateGroup(len(self._groups), after)
+            self._guards |= 1 << (_LANE_BITS * group.number + _LANE_BITS - 1)
+        group.ops.append(op)
 
     # -- returns
 
@@ -363,65 +367,67 @@ class _Search(Generic[State]):
         Return the configurations that still lacked ``op``; they serve to explain a failure.
         """
         bit = self._bits[op.index]
-        wave: _Wave[State] = _Wave(bit)
+        expansion: _Expansion[State] = _Expansion(bit)
         for (state, done), entries in self._frontier.items():
             for entry in entries:
-                self._arrive(wave, state, done, entry)
-        for state, done, entry in wave.work:  # The list grows during the loop.
+                self._visit(expansion, state, done, entry)
+        for state, done, entry in expansion.work:  # The list grows during the loop.
             for successor in self._successors(state, done, entry):
-                self._arrive(wave, *successor)
-        del self._open[bit], self._bits[op.index]
+                self._visit(expansion, *successor)
+        del self._in_flight[bit], self._bits[op.index]
         self._mutators.pop(bit, None)
         self._observers &= ~bit
         self._forget_predecessor(bit)
         if self._look_ahead is not None:
             self._look_ahead.record_return(op, bit)
-        self._frontier = wave.goal
-        return wave.passed
+        self._frontier = expansion.goal
+        return expansion.pending
 
     def _forget_predecessor(self, bit: int) -> None:
-        if self._tied:
-            self._after = {late: early for late, early in self._after.items() if early != bit}
-            for kind in self._kinds.values():
-                if kind.after == bit:
-                    kind.after = 0
+        if self._has_ties:
+            self._predecessors = {
+                late: early for late, early in self._predecessors.items() if early != bit
+            }
+            for group in self._groups.values():
+                if group.predecessor == bit:
+                    group.predecessor = 0
 
-    def _arrive(self, wave: _Wave[State], state: State, done: int, entry: _Entry) -> None:
-        """Add a configuration to ``wave``, the working data for one op's completion.
+    def _visit(self, expansion: _Expansion[State], state: State, done: int, entry: _Entry) -> None:
+        """Add a configuration to ``expansion``, the working data for one op's completion.
 
-        It goes to ``wave.goal`` if it has linearized that op; otherwise it is queued for extension.
+        It goes to ``expansion.goal`` if it has linearized that op; otherwise it is queued for extension.
         """
-        if self._linearized(done, entry) & wave.bit:
-            self._keep_least(wave.goal, state, done & ~wave.bit, entry)
-        elif self._keep_least(wave.passed, state, done, entry):
-            wave.work.append((state, done, entry))
+        if self._linearized(done, entry) & expansion.bit:
+            self._add_unless_dominated(expansion.goal, state, done & ~expansion.bit, entry)
+        elif self._add_unless_dominated(expansion.pending, state, done, entry):
+            expansion.work.append((state, done, entry))
 
-    def _keep_least(
+    def _add_unless_dominated(
         self, frontier: _Frontier[State], state: State, done: int, entry: _Entry
     ) -> bool:
         """Add a configuration unless another makes it redundant; return whether it was added."""
         entries = frontier.setdefault((state, done), [])
-        self._explored += len(entries) // _COMPARED_AT_ONCE
-        if any(self._covers(other, entry) for other in entries):
+        self._explored += len(entries) // _COMPARISONS_PER_STATE
+        if any(self._dominates(other, entry) for other in entries):
             return False
-        entries[:] = [other for other in entries if not self._covers(entry, other)]
+        entries[:] = [other for other in entries if not self._dominates(entry, other)]
         entries.append(entry)
         self._explored += 1
         if self._explored > self._budget.states_max:
             raise _OutOfBudget(Cause.MEMORY_LIMIT)
-        if self._explored >= self._look_at_clock:
-            self._look_at_clock = self._explored + _LOOKS_AT_CLOCK_EVERY
+        if self._explored >= self._next_deadline_check:
+            self._next_deadline_check = self._explored + _STATES_PER_DEADLINE_CHECK
             if self._budget.deadline():
                 raise _OutOfBudget(Cause.TIME_LIMIT)
         return True
 
-    def _covers(self, better: _Entry, worse: _Entry) -> bool:
+    def _dominates(self, better: _Entry, worse: _Entry) -> bool:
         """Return whether the configuration ``better`` makes ``worse`` redundant.
 
         It does if it has linearized every read that ``worse`` has, and has used no more
         indeterminate ops of any kind. The caller ensures that they are otherwise equal.
         """
-        if better.owed & ~worse.owed:
+        if better.pending_reads & ~worse.pending_reads:
             return False
         # One subtraction compares all counters: it clears a guard bit where ``better`` used more.
         guards = self._guards
@@ -440,78 +446,92 @@ class _Search(Generic[State]):
             after = step(state, op.call, op.outcome)
             if isinstance(after, Inconsistent):
                 continue
-            hidden = self._hidden_before(op, done, linearized)
-            if after != state and self._is_dead(state, linearized | bit | hidden):
+            unread = self._unread_writes_before(op, done, linearized)
+            if after != state and self._is_dead_end(state, linearized | bit | unread):
                 continue
             trail = entry.trail
-            for before in _bits_of(hidden):
-                trail = self._extended(trail, self._open[before])
-            moved = _Entry(entry.owed, entry.used, self._extended(trail, op))
-            moved_done = done | bit | hidden
-            yield after, moved_done, self._settle(after, moved_done, moved, entry.owed)
-        for kind in self._kinds.values():
-            taken = entry.used >> (_LANE * kind.number) & ((1 << _LANE) - 1)
-            if taken == len(kind.ops) or kind.after & ~linearized:
+            for before in _bits_of(unread):
+                trail = self._extend_trail(trail, self._in_flight[before])
+            next_entry = _Entry(entry.pending_reads, entry.used, self._extend_trail(trail, op))
+            next_done = done | bit | unread
+            yield (
+                after,
+                next_done,
+                self._linearize_reads(after, next_done, next_entry, entry.pending_reads),
+            )
+        for group in self._groups.values():
+            taken = entry.used >> (_LANE_BITS * group.number) & ((1 << _LANE_BITS) - 1)
+            if taken == len(group.ops) or group.predecessor & ~linearized:
                 continue
-            op = kind.ops[taken]
+            op = group.ops[taken]
             after = step(state, op.call, None)
             if isinstance(after, Inconsistent) or after == state:
                 continue
-            if not self._is_dead(state, linearized):
-                used = entry.used + (1 << (_LANE * kind.number))
-                moved = _Entry(entry.owed, used, self._extended(entry.trail, op))
-                yield after, done, self._settle(after, done, moved, entry.owed)
+            if not self._is_dead_end(state, linearized):
+                used = entry.used + (1 << (_LANE_BITS * group.number))
+                next_entry = _Entry(entry.pending_reads, used, self._extend_trail(entry.trail, op))
+                yield (
+                    after,
+                    done,
+                    self._linearize_reads(after, done, next_entry, entry.pending_reads),
+                )
 
-    def _is_dead(self, left: State, linearized: int) -> bool:
-        return self._look_ahead is not None and self._look_ahead.is_dead(left, linearized)
+    def _is_dead_end(self, overwritten: State, linearized: int) -> bool:
+        return self._look_ahead is not None and self._look_ahead.is_dead_end(
+            overwritten, linearized
+        )
 
-    def _hidden_before(self, op: Op, done: int, linearized: int) -> int:
+    def _unread_writes_before(self, op: Op, done: int, linearized: int) -> int:
         """Return a bitmask of unread writes to linearize right before ``op`` overwrites them."""
         if self._look_ahead is None or not self._look_ahead.is_blind(op):
             return 0
-        hidden = self._look_ahead.hidden & ~done & ~self._bits[op.index]
-        if not self._after:
-            return hidden
-        return sum(bit for bit in _bits_of(hidden) if self._is_ready(bit, linearized))
+        unread = self._look_ahead.unread_writes & ~done & ~self._bits[op.index]
+        if not self._predecessors:
+            return unread
+        return sum(bit for bit in _bits_of(unread) if self._is_ready(bit, linearized))
 
-    def _settle(self, state: State, done: int, entry: _Entry, owed: int) -> _Entry:
-        """Return ``entry`` after linearizing each read in ``owed`` whose answer fits ``state``."""
+    def _linearize_reads(
+        self, state: State, done: int, entry: _Entry, pending_reads: int
+    ) -> _Entry:
+        """Return ``entry`` after linearizing each read in ``pending_reads`` whose answer fits ``state``."""
         progress = True
-        while owed and progress:
+        while pending_reads and progress:
             progress = False
-            for bit in _bits_of(owed):
-                op = self._open[bit]
+            for bit in _bits_of(pending_reads):
+                op = self._in_flight[bit]
                 assert isinstance(op.outcome, Ok), (
                     "expected an answered op, not an indeterminate one"
                 )
                 if not self._is_ready(bit, self._linearized(done, entry)):
                     continue
-                owed &= ~bit
+                pending_reads &= ~bit
                 if isinstance(self._model.step(state, op.call, op.outcome), Inconsistent):
                     continue
-                entry = _Entry(entry.owed & ~bit, entry.used, self._extended(entry.trail, op))
+                entry = _Entry(
+                    entry.pending_reads & ~bit, entry.used, self._extend_trail(entry.trail, op)
+                )
                 # Repeat only if ops of one process touch in time: one may be waiting for this op.
-                progress = bool(self._after)
+                progress = bool(self._predecessors)
         return entry
 
     def _linearized(self, done: int, entry: _Entry) -> int:
-        return done | (self._observers & ~entry.owed)
+        return done | (self._observers & ~entry.pending_reads)
 
     def _is_ready(self, bit: int, linearized: int) -> bool:
-        before = self._after.get(bit)
+        before = self._predecessors.get(bit)
         return before is None or bool(linearized & before)
 
-    def _extended(self, trail: Trail, op: Op) -> Trail:
+    def _extend_trail(self, trail: Trail, op: Op) -> Trail:
         return (op.index, trail) if self._traced else None
 
     # -- failure
 
     def _dead_ends(
-        self, op: Op, before: _Frontier[State], passed: _Frontier[State]
+        self, op: Op, before: _Frontier[State], pending: _Frontier[State]
     ) -> tuple[DeadEnd, ...]:
         assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
         ends: dict[State, DeadEnd] = {}
-        for frontier in (before, passed):
+        for frontier in (before, pending):
             for (state, _), entries in frontier.items():
                 after = self._model.step(state, op.call, op.outcome)
                 if state in ends or not isinstance(after, Inconsistent):
@@ -554,10 +574,10 @@ def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
 
 
 def _fields(op: Op) -> tuple[Hashable, ...]:
-    return tuple(map(identity, fields_of(op.call).values()))
+    return tuple(map(value_key, fields_of(op.call).values()))
 
 
-def _lowest_clear(used: dict[int, Op]) -> int:
+def _lowest_free_bit(used: dict[int, Op]) -> int:
     bit = 1
     while bit in used:
         bit <<= 1

@@ -12,14 +12,14 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import CheckerError
 from hearsay.checker.linearizability.weaker.reads import (
-    fresher_than,
-    judge_reads,
-    monotonic_reads,
+    bounded_staleness,
+    check_monotonic_reads,
+    check_reads,
     regular,
     safe,
 )
-from hearsay.checker.model import Model, has_values
-from hearsay.checker.models.shortcuts import judge_by, model_for
+from hearsay.checker.model import Model, is_value_model
+from hearsay.checker.models.shortcuts import check_with_model, model_for
 from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.histories.history import History
 
@@ -70,7 +70,7 @@ class WeakerChecker:
         return self.condition.value
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        return judge_by(self.model, history, partial(self._check, budget=budget))
+        return check_with_model(self.model, history, partial(self._check, budget=budget))
 
     def _check(self, history: History, model: Model[Any], budget: Budget) -> Verdict:
         if self.condition is Condition.SEQUENTIAL:
@@ -80,22 +80,22 @@ class WeakerChecker:
             )
 
             return check_sequential(history, model_for(history, model), budget)
-        if not has_values(model):
+        if not is_value_model(model):
             raise NoSuchCondition(self.condition, model.name)
         match self.condition:
             case Condition.REGULAR:
-                return judge_reads(history, model, regular, "not regular")
+                return check_reads(history, model, regular, "not regular")
             case Condition.SAFE:
-                return judge_reads(history, model, safe, "not safe")
+                return check_reads(history, model, safe, "not safe")
             case Condition.MONOTONIC_READS:
-                return monotonic_reads(history, model)
+                return check_monotonic_reads(history, model)
             case Condition.BOUNDED_STALENESS if not self.timed:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
                     "the history has no timestamps, so the staleness of its reads is unknown",
                 )
             case Condition.BOUNDED_STALENESS:
-                judge = fresher_than(Nanos(self.staleness_max_ns))
-                return judge_reads(history, model, judge, "too stale")
+                rule = bounded_staleness(Nanos(self.staleness_max_ns))
+                return check_reads(history, model, rule, "too stale")
             case _:
                 assert_never(self.condition)

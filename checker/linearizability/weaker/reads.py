@@ -14,28 +14,28 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.base import answers_in
-from hearsay.checker.model import ValueModel, by_object, object_of
+from hearsay.checker.base import count_observations
+from hearsay.checker.model import ValueModel, by_object, object_key
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.call import UNTOLD, Failed, Ok, observes
+from hearsay.histories.call import UNREPORTED, Failed, Ok, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
-    clock_for,
     describe_call,
     describe_key,
     describe_op,
     describe_outcome,
+    time_formatter_for,
 )
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes
 from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)
 _INDEX: Final = attrgetter("index")
-_SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
+_CITATIONS: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
 """The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
-Judge = Callable[["RegisterWrites", Op], str | None]
-"""A callback that says why a read is wrong; it returns None if right, ``UNJUDGED`` if exempt."""
+ReadRule = Callable[["RegisterWrites", Op], str | None]
+"""A callback that says why a read is wrong; it returns None if right, ``EXEMPT`` if exempt."""
 
 
 class RegisterWrites:
@@ -46,17 +46,17 @@ class RegisterWrites:
         self._initial = initial
         self._by_value: dict[Hashable, list[Op]] = {}
         self._by_process: dict[int, list[Op]] = {}
-        certain: list[Op] = []
+        ok_writes: list[Op] = []
         for op in ops:
             installed = model.installs(op.call, answer_of(op))
             if installed is None or isinstance(op.outcome, Failed):
                 continue
             self._by_value.setdefault(installed, []).append(op)
             if isinstance(op.outcome, Ok):
-                certain.append(op)
+                ok_writes.append(op)
                 self._by_process.setdefault(op.process, []).append(op)
-        self._starts = [op.invoked for op in certain]
-        ends = (op.completed for op in reversed(certain))
+        self._starts = [op.invoked for op in ok_writes]
+        ends = (op.completed for op in reversed(ok_writes))
         self._earliest_end = list(accumulate(ends, min))[::-1]
 
     def value_seen(self, op: Op) -> Hashable | None:
@@ -117,8 +117,8 @@ class RegisterWrites:
         )
 
 
-UNJUDGED: Final = ""
-"""The result of a ``Judge`` for a read that is exempt from the rule: any answer would be legal."""
+EXEMPT: Final = ""
+"""The result of a ``ReadRule`` for a read that is exempt from the rule: any answer would be legal."""
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:
@@ -137,158 +137,160 @@ def safe(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a safe register, or None.
 
     The rule is that of ``regular``, but a read that is concurrent with a write may see anything
-    (Lamport 1986).  For such a read the result is ``UNJUDGED``.
+    (Lamport 1986).  For such a read the result is ``EXEMPT``.
     """
-    return UNJUDGED if writes.is_concurrent_with_a_write(op) else regular(writes, op)
+    return EXEMPT if writes.is_concurrent_with_a_write(op) else regular(writes, op)
 
 
-def fresher_than(bound: Nanos) -> Judge:
-    """Return a ``Judge`` that rejects a read whose *staleness* exceeds ``bound``.
+def bounded_staleness(bound: Nanos) -> ReadRule:
+    """Return a ``ReadRule`` that rejects a read whose *staleness* exceeds ``bound``.
 
     Staleness is how long before the read its value was overwritten (Golab, Li & Shah 2011).
     """
 
-    def judge(writes: RegisterWrites, op: Op) -> str | None:
+    def rule(writes: RegisterWrites, op: Op) -> str | None:
         until = writes.fresh_until(op)
         if until is None:
             return "nobody had begun to write that value"
-        late = op.invoked - until
-        if late <= bound:
+        staleness_ns = op.invoked - until
+        if staleness_ns <= bound:
             return None
-        return f"that value had been overwritten {describe_duration(late)} before the read began"
+        return f"that value had been overwritten {describe_duration(staleness_ns)} before the read began"
 
-    return judge
+    return rule
 
 
 @dataclass(slots=True)
-class _Newest:
+class _ReadProgress:
     """The newest value that one process has seen of one key, for checking monotonic reads.
 
     Attributes:
         began: The earliest invocation of a write that can have produced this value.
-        by: The op that saw this value.
-        left: The values that the process knows to be overwritten, each with the op that showed it.
-        present: The value that the process saw or stored most recently.
+        seen_by: The op that saw this value.
+        overwritten: The values that the process knows to be overwritten, each with the op that showed it.
+        current: The value that the process saw or stored most recently.
     """
 
     began: Nanos = _START
-    by: Op | None = None
-    left: dict[Hashable, Op] = field(default_factory=dict)
-    present: Hashable | None = None
+    seen_by: Op | None = None
+    overwritten: dict[Hashable, Op] = field(default_factory=dict)
+    current: Hashable | None = None
 
 
-def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) -> Verdict:
-    """Apply ``judge`` to each read in the history, and report the first wrong read of each key.
+def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) -> Verdict:
+    """Apply ``rule`` to each read in the history, and report the first wrong read of each key.
 
     A compare-and-set counts as a read of the value it found, and also as a write if it succeeded.
     """
     anomalies: list[Anomaly] = []
-    free = 0
-    initial = _first_values(history, model)
+    exempt_count = 0
+    initial = _initial_values(history, model)
     for key, part in by_object(history, model).items():
         writes = RegisterWrites(
-            part.ops, model, initial.get(object_of(part.ops[0].call, model), model.initial)
+            part.ops, model, initial.get(object_key(part.ops[0].call, model), model.initial)
         )
         for op in part.ops:
             if writes.value_seen(op) is None:
                 continue
-            problem = judge(writes, op)
-            free += problem == UNJUDGED and observes(op.call, op.outcome)
+            problem = rule(writes, op)
+            exempt_count += problem == EXEMPT and observes(op.call, op.outcome)
             if problem:
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
-    return conclude(anomalies, _without({"reads concurrent with a write": free}, history))
+    return conclude(
+        anomalies, _observations_except({"reads concurrent with a write": exempt_count}, history)
+    )
 
 
-def _first_values(history: History, model: ValueModel) -> dict[str, Hashable]:
+def _initial_values(history: History, model: ValueModel) -> dict[str, Hashable]:
     """Return the initial value of each key that has one of its own."""
     return {
-        object_of(call, model): model.installs(call, outcome)
+        object_key(call, model): model.installs(call, outcome)
         for call, outcome in history.initial.calls
     }
 
 
-def _without(exempt: Mapping[str, int], history: History) -> Observations:
+def _observations_except(exempt: Mapping[str, int], history: History) -> Observations:
     """Count the observations in ``history``, leaving out the reads that were not judged.
 
     ``exempt`` maps each reason for not judging a read to the number of such reads.
     """
-    observed = answers_in(history)
-    untold = sum(op.outcome == Ok(UNTOLD) for op in history.ops)
-    exempt = {**exempt, "refusals of a compare-and-set that name no value": untold}
+    observed = count_observations(history)
+    valueless = sum(op.outcome == Ok(UNREPORTED) for op in history.ops)
+    exempt = {**exempt, "refusals of a compare-and-set that name no value": valueless}
     left_out = tuple((reason, count) for reason, count in exempt.items() if count)
     if not left_out:
         return observed
     return replace(observed, used=observed.used - sum(exempt.values()), left_out=left_out)
 
 
-def monotonic_reads(history: History, model: ValueModel) -> Verdict:
+def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
     """Check that no process sees a value older than one that it has seen (Terry et al. 1994).
 
     Value A is older than value B if all writes of A ended before any write of B began, or if A was
     written only once and the process has already seen B replace it.
     """
     anomalies: list[Anomaly] = []
-    first = unwritten = 0
-    initial = _first_values(history, model)
+    first_reads = unwritten = 0
+    initial = _initial_values(history, model)
     for key, part in by_object(history, model).items():
         writes = RegisterWrites(
-            part.ops, model, initial.get(object_of(part.ops[0].call, model), model.initial)
+            part.ops, model, initial.get(object_key(part.ops[0].call, model), model.initial)
         )
-        newest: dict[int, _Newest] = {}
+        progress: dict[int, _ReadProgress] = {}
         for op in part.ops:
             if writes.value_seen(op) is None:
                 continue
             if writes.fresh_until(op) is None:
                 unwritten += observes(op.call, op.outcome)
                 continue
-            first += op.process not in newest and observes(op.call, op.outcome)
-            before = _step_back(writes, newest.setdefault(op.process, _Newest()), op)
+            first_reads += op.process not in progress and observes(op.call, op.outcome)
+            before = _find_newer_read(writes, progress.setdefault(op.process, _ReadProgress()), op)
             if before is not None:
                 problem = f"this process had already seen a newer value: {describe_op(before)}"
                 anomalies.append(_anomaly(key, op, [before], problem, "monotonic reads"))
                 break
     exempt = {
-        "reads with no earlier read to compare against": first,
+        "reads with no earlier read to compare against": first_reads,
         "reads of values that nobody wrote": unwritten,
     }
-    return conclude(anomalies, _without(exempt, history))
+    return conclude(anomalies, _observations_except(exempt, history))
 
 
-def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
+def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) -> Op | None:
     """Return an earlier read of the same process that saw a newer value than ``op``, or None.
 
-    If there is none, update ``newest`` with the value that ``op`` saw.
+    If there is none, update ``progress`` with the value that ``op`` saw.
     """
     value = writes.value_seen(op)
     sources = writes.sources(op)
-    once = len(sources) + writes.is_initial(op) == 1
-    if once and value in newest.left:
-        return newest.left[value]
+    has_one_source = len(sources) + writes.is_initial(op) == 1
+    if has_one_source and value in progress.overwritten:
+        return progress.overwritten[value]
     last_end = max([source.completed for source in sources], default=_START)
-    if newest.by is not None and last_end < newest.began:
-        return newest.by
-    if newest.present is not None and newest.present != value:
-        newest.left.setdefault(newest.present, op)
+    if progress.seen_by is not None and last_end < progress.began:
+        return progress.seen_by
+    if progress.current is not None and progress.current != value:
+        progress.overwritten.setdefault(progress.current, op)
     installed = writes.value_installed(op)
     if installed is not None:
-        newest.left.setdefault(value, op)
-    newest.present = value if installed is None else installed
+        progress.overwritten.setdefault(value, op)
+    progress.current = value if installed is None else installed
     began = min([source.invoked for source in sources], default=_START)
-    if not writes.is_initial(op) and began > newest.began:
-        newest.began, newest.by = began, op
+    if not writes.is_initial(op) and began > progress.began:
+        progress.began, progress.seen_by = began, op
     return None
 
 
 def _anomaly(key: str, op: Op, others: Sequence[Op], problem: str, kind: str) -> Anomaly:
-    clock = clock_for([op, *others])
-    did = f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome)}"
+    clock = time_formatter_for([op, *others])
+    description = f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome)}"
     return Anomaly(
         kind=kind,
-        source=_SOURCES.get(kind, "Lamport 1986"),
+        source=_CITATIONS.get(kind, "Lamport 1986"),
         evidence=tuple(sorted({op.index, *(other.index for other in others)})),
         explanation=(
-            f"key {describe_key(key)}: process {op.process}'s {did} at "
+            f"key {describe_key(key)}: process {op.process}'s {description} at "
             f"{clock(op.completed)}: {problem}"
         ),
     )

@@ -15,23 +15,23 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any, Final, Generic
 
-from hearsay.checker.base import Budget, answers_in
+from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.causes import Cause
-from hearsay.checker.initial_state import first_states
-from hearsay.checker.linearizability.check import witness
+from hearsay.checker.initial_state import initial_states
+from hearsay.checker.linearizability.check import find_linearizations
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
-from hearsay.checker.model import Inconsistent, Model, State, has_values, object_of
-from hearsay.checker.models.guarded import Guarded
+from hearsay.checker.model import Inconsistent, Model, State, is_value_model, object_key
+from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_op
+from hearsay.histories.notation import describe_op, time_formatter_for
 from hearsay.histories.op import Op, ProcessId, answer_of, replace_fields
 
-_OPEN: Final = Indeterminate("it is not part of the evidence")
-_LOOKS_AT_CLOCK_EVERY = 256
-_STATES_AT_FIRST: Final = 20_000
+_INDETERMINATE: Final = Indeterminate("it is not part of the evidence")
+_STATES_PER_DEADLINE_CHECK = 256
+_FIRST_ROUND_STATES_MAX: Final = 20_000
 _STATES_MAX: Final = 5_000
 _WORK_MAX: Final = 200_000
 """The most ops and configurations to examine while shrinking evidence; they take a few seconds."""
@@ -43,44 +43,51 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     The order has all answered operations and some of the indeterminate ones.  An indeterminate
     operation is the last of its process, so it may come anywhere after the others of that process.
     """
-    initial = first_states(history, model)
-    counted = f"{len(history.ops):,} ops of {len({op.session for op in history.ops}):,} processes"
+    initial = initial_states(history, model)
+    summary = f"{len(history.ops):,} ops of {len({op.session for op in history.ops}):,} processes"
     cause, explored = Cause.TIME_LIMIT, 0
     # Either question may be the hard one, so both get a small budget before either gets all.
-    for states_max in dict.fromkeys((min(_STATES_AT_FIRST, budget.states_max), budget.states_max)):
+    for states_max in dict.fromkeys(
+        (min(_FIRST_ROUND_STATES_MAX, budget.states_max), budget.states_max)
+    ):
         limited = replace(budget, states_max=states_max)
-        if _is_implied(history, model, limited):
-            return conclude((), answers_in(history), f"{counted}, which are even linearizable")
+        if _is_linearizable(history, model, limited):
+            return conclude(
+                (), count_observations(history), f"{summary}, which are even linearizable"
+            )
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()
         if answer:
-            return conclude((), answers_in(history), counted)
+            return conclude((), count_observations(history), summary)
         if answer is not None:
-            return _refuted(history, model, initial, budget.for_evidence())
+            return _invalid_verdict(history, model, initial, budget.for_evidence())
         cause = search.cause
         explored = len(search.seen)
     return Inconclusive(cause, f"undecided: gave up after {explored:,} configurations")
 
 
-def _refuted(
+def _invalid_verdict(
     history: History, model: Model[State], initial: Mapping[str, State], budget: Budget
 ) -> Verdict:
     possible = [op for op in history.ops if not isinstance(op.outcome, Failed)]
     oracle = _Oracle(possible, model, initial, budget)
-    sources = [[] for _ in possible] if oracle.opens else _sources(possible, model)
-    evidence = Reduction(possible, sources, oracle).halve()
-    again = _Search(oracle.part({op.index for op in evidence.ops}), model, initial, budget)
-    again.run()
-    return conclude((_anomaly(again, evidence, opens=oracle.opens),), answers_in(history))
+    sources = [[] for _ in possible] if oracle.keeps_all_calls else _sources(possible, model)
+    evidence = Reduction(possible, sources, oracle).minimize()
+    search = _Search(oracle.subhistory({op.index for op in evidence.ops}), model, initial, budget)
+    search.run()
+    return conclude(
+        (_anomaly(search, evidence, keeps_all_calls=oracle.keeps_all_calls),),
+        count_observations(history),
+    )
 
 
-def _is_implied(history: History, model: Model[State], budget: Budget) -> bool:
+def _is_linearizable(history: History, model: Model[State], budget: Budget) -> bool:
     """Return whether each key has a linearization, and these fit into one order of all operations.
 
     They always fit (Herlihy & Wing 1990, theorem 1), unless operations touch in time: then each key
     may break the tie in its own way.
     """
-    orders = witness(history, model, budget=budget)
+    orders = find_linearizations(history, model, budget=budget)
     if orders is None:
         return False
     merged = TopologicalSorter[int]()
@@ -101,7 +108,7 @@ def _is_implied(history: History, model: Model[State], budget: Budget) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class _At(Generic[State]):
+class _Configuration(Generic[State]):
     """A configuration: how many ops of each process are done, and the state of each key."""
 
     done: tuple[int, ...]
@@ -116,18 +123,18 @@ class _Search(Generic[State]):
         self._initial = initial
         self._budget = budget
         self.cause = Cause.TIME_LIMIT
-        self.seen: set[_At[State]] = set()
-        self.farthest: _At[State] | None = None
+        self.seen: set[_Configuration[State]] = set()
+        self.farthest: _Configuration[State] | None = None
         programs: dict[int, list[Op]] = {}
         keys: dict[str, int] = {}
         # For each op that its process left behind: that process's program, and its length then.
-        self._awaited: dict[int, tuple[int, int]] = {}
+        self._prerequisites: dict[int, tuple[int, int]] = {}
         for op in ops:
-            keys.setdefault(object_of(op.call, model), len(keys))
+            keys.setdefault(object_key(op.call, model), len(keys))
             if isinstance(op.outcome, Failed):
                 continue
             if op.left_by in programs:
-                self._awaited[op.index] = (
+                self._prerequisites[op.index] = (
                     list(programs).index(op.session),
                     len(programs[op.session]),
                 )
@@ -137,84 +144,90 @@ class _Search(Generic[State]):
 
     def run(self) -> bool | None:
         """Return whether the operations are sequentially consistent; None if the budget ran out."""
-        first = self._settled(
-            _At((0,) * len(self.programs), tuple(self._initial[key] for key in self._keys))
+        first = self._apply_reads(
+            _Configuration(
+                (0,) * len(self.programs), tuple(self._initial[key] for key in self._keys)
+            )
         )
         work = [first]
         self.farthest = first
         while work:
-            at = work.pop()
-            if at in self.seen:
+            config = work.pop()
+            if config in self.seen:
                 continue
-            self.seen.add(at)
-            if sum(at.done) > sum(self.farthest.done):
-                self.farthest = at
+            self.seen.add(config)
+            if sum(config.done) > sum(self.farthest.done):
+                self.farthest = config
             if all(
-                self._is_over(program, done)
-                for program, done in zip(self.programs, at.done, strict=True)
+                self._is_finished(program, done)
+                for program, done in zip(self.programs, config.done, strict=True)
             ):
                 return True
             if len(self.seen) > self._budget.states_max:
                 self.cause = Cause.MEMORY_LIMIT
                 return None
-            if len(self.seen) % _LOOKS_AT_CLOCK_EVERY == 0 and self._budget.deadline():
+            if len(self.seen) % _STATES_PER_DEADLINE_CHECK == 0 and self._budget.deadline():
                 return None
             # An op that the evidence does without may have had no effect.
             work.extend(
-                self._settled(_At((*at.done[:number], done + 1, *at.done[number + 1 :]), at.states))
-                for number, done in enumerate(at.done)
+                self._apply_reads(
+                    _Configuration(
+                        (*config.done[:number], done + 1, *config.done[number + 1 :]), config.states
+                    )
+                )
+                for number, done in enumerate(config.done)
                 if done < len(self.programs[number])
-                and self.programs[number][done].outcome is _OPEN
+                and self.programs[number][done].outcome is _INDETERMINATE
             )
             work.extend(
-                self._settled(after)
+                self._apply_reads(after)
                 for number in reversed(range(len(self.programs)))
-                if (after := self._after(at, number)) is not None
+                if (after := self._step(config, number)) is not None
             )
         return False
 
     @staticmethod
-    def _is_over(program: Sequence[Op], done: int) -> bool:
+    def _is_finished(program: Sequence[Op], done: int) -> bool:
         return all(not isinstance(op.outcome, Ok) for op in program[done:])
 
-    def _after(self, at: _At[State], number: int) -> _At[State] | None:
+    def _step(self, config: _Configuration[State], number: int) -> _Configuration[State] | None:
         """Apply the next op of ``programs[number]`` to a configuration, and return the result.
 
         Return None if that process has no ops left, or if the op's answer does not fit.
         """
-        program, done = self.programs[number], at.done[number]
+        program, done = self.programs[number], config.done[number]
         if done == len(program):
             return None
         op = program[done]
-        session, before = self._awaited.get(op.index, (number, 0))
-        if at.done[session] < before:
+        session, before = self._prerequisites.get(op.index, (number, 0))
+        if config.done[session] < before:
             return None
-        key = self._keys[object_of(op.call, self._model)]
+        key = self._keys[object_key(op.call, self._model)]
         outcome = op.outcome if isinstance(op.outcome, Ok) else None
-        after = self._model.step(at.states[key], op.call, outcome)
+        after = self._model.step(config.states[key], op.call, outcome)
         if isinstance(after, Inconsistent):
             return None
-        return _At(
-            (*at.done[:number], done + 1, *at.done[number + 1 :]),
-            (*at.states[:key], after, *at.states[key + 1 :]),
+        return _Configuration(
+            (*config.done[:number], done + 1, *config.done[number + 1 :]),
+            (*config.states[:key], after, *config.states[key + 1 :]),
         )
 
-    def _settled(self, at: _At[State]) -> _At[State]:
+    def _apply_reads(self, config: _Configuration[State]) -> _Configuration[State]:
         """Advance a configuration past all read-only ops that fit next; they affect no other op."""
         moved = True
         while moved:
             moved = False
             for number, program in enumerate(self.programs):
-                while at.done[number] < len(program):
-                    op = program[at.done[number]]
+                while config.done[number] < len(program):
+                    op = program[config.done[number]]
                     outcome = op.outcome if isinstance(op.outcome, Ok) else None
                     if not self._model.observes_only(op.call, outcome):
                         break
-                    after = self._after(at, number)
+                    after = self._step(config, number)
                     if after is None:
                         break
-                    at, moved = after, True
-        return at
+                    config, moved = after, True
+        return config
 
     def blocked_ops(self) -> list[Op]:
         """Return each unfinished process's next op at the search's farthest point."""
@@ -222,13 +235,13 @@ class _Search(Generic[State]):
         return [
             program[done]
             for program, done in zip(self.programs, self.farthest.done, strict=True)
-            if not self._is_over(program, done)
+            if not self._is_finished(program, done)
         ]
 
     def state_of(self, op: Op) -> str:
         assert self.farthest is not None, "run() must be called first"
         return self._model.describe(
-            self.farthest.states[self._keys[object_of(op.call, self._model)]]
+            self.farthest.states[self._keys[object_key(op.call, self._model)]]
         )
 
 
@@ -243,27 +256,27 @@ class _Oracle(Generic[State]):
         self._model = model
         self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
         self._work = 0
-        self.left_open = False
-        self.opens = isinstance(model, Guarded) and not has_values(model)
+        self.gave_up = False
+        self.keeps_all_calls = isinstance(model, GuardedModel) and not is_value_model(model)
         """True if nobody knows what an op depends on, so that none can be left out altogether."""
 
-    def part(self, kept: Container[int]) -> list[Op]:
-        """Return the ops with these indices; if ``opens``, the others, too, as indeterminate."""
+    def subhistory(self, kept: Container[int]) -> list[Op]:
+        """Return the ops with these indices; if ``keeps_all_calls``, the others, too, as indeterminate."""
         return [
-            op if op.index in kept else replace_fields(op, outcome=_OPEN)
+            op if op.index in kept else replace_fields(op, outcome=_INDETERMINATE)
             for op in self._ops
-            if self.opens or op.index in kept
+            if self.keeps_all_calls or op.index in kept
         ]
 
-    def is_bad(self, positions: Sequence[int]) -> bool:
-        part = self.part({self._ops[at].index for at in positions})
+    def is_violation(self, positions: Sequence[int]) -> bool:
+        part = self.subhistory({self._ops[i].index for i in positions})
         search = _Search(part, self._model, self._initial, self._budget)
         answer = search.run()
         self._work += len(part) + len(search.seen)
-        self.left_open |= answer is None
+        self.gave_up |= answer is None
         return answer is False
 
-    def is_spent(self) -> bool:
+    def is_exhausted(self) -> bool:
         return self._work > _WORK_MAX or self._budget.deadline()
 
 
@@ -272,19 +285,19 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
     If the model is not a ``ValueModel``, return all ops that may have changed the same object.
     """
-    bringing: dict[Hashable, list[int]] = {}
+    writers: dict[Hashable, list[int]] = {}
     for position, op in enumerate(ops):
-        if has_values(model):
-            brought = model.installs(op.call, answer_of(op))
+        if is_value_model(model):
+            written = model.installs(op.call, answer_of(op))
         else:
-            brought = None if model.observes_only(op.call, answer_of(op)) else True
-        if brought is not None:
-            bringing.setdefault((object_of(op.call, model), brought), []).append(position)
+            written = None if model.observes_only(op.call, answer_of(op)) else True
+        if written is not None:
+            writers.setdefault((object_key(op.call, model), written), []).append(position)
     return [
-        bringing.get(
+        writers.get(
             (
-                object_of(op.call, model),
-                model.needs(op.call, answer_of(op)) if has_values(model) else True,
+                object_key(op.call, model),
+                model.needs(op.call, answer_of(op)) if is_value_model(model) else True,
             ),
             [],
         )
@@ -292,20 +305,24 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     ]
 
 
-def _anomaly(search: _Search[Any], evidence: Reduced, *, opens: bool) -> Anomaly:
-    clock = clock_for(evidence.ops)
+def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) -> Anomaly:
+    clock = time_formatter_for(evidence.ops)
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
-    some = f"after at most {done:,} of them," if done else "from the very start,"
-    why = ", whatever the others did" if opens else f": {some} no process can take its next step"
+    progress = f"after at most {done:,} of them," if done else "from the very start,"
+    reason = (
+        ", whatever the others did"
+        if keeps_all_calls
+        else f": {progress} no process can take its next step"
+    )
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
         evidence=tuple(op.index for op in evidence.ops),
-        given="the calls of all other operations" if opens else "",
+        given="the calls of all other operations" if keeps_all_calls else "",
         explanation=(
             f"no order of the {count:,} operations shown explains all answers and keeps the order "
-            f"of every process{why}"
+            f"of every process{reason}"
         ),
         details=(
             *([] if evidence.is_minimal else [NOT_MINIMAL]),

@@ -18,11 +18,19 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.transactions.cycles.graph_kernels import SAME_KEY
-from hearsay.checker.transactions.kernels import ON, PROCESS, REALTIME, RW, WR, WW, WW_INFERRED
+from hearsay.checker.transactions.kernels import (
+    AUXILIARY,
+    PROCESS,
+    REALTIME,
+    RW,
+    WR,
+    WW,
+    WW_INFERRED,
+)
 from hearsay.histories.columns import Int64s, UInt8s
 
 SUFFIXES: Final = ("", "-process", "-realtime")
-EXTRAS: Final[Mapping[str, tuple[int, ...]]] = {
+EXTRA_EDGE_KINDS: Final[Mapping[str, tuple[int, ...]]] = {
     "": (),
     "-process": (PROCESS,),
     "-realtime": (PROCESS, REALTIME),
@@ -40,7 +48,7 @@ EDGE_NAMES: Final[Mapping[int, str]] = {
 """The conventional name of each kind of edge, as shown in explanations and drawings."""
 
 _WRITES: Final = (WW, WW_INFERRED)
-_DEPENDS: Final = (WW, WW_INFERRED, WR)
+_DEPENDENCIES: Final = (WW, WW_INFERRED, WR)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,9 +57,9 @@ class CycleClass:
 
     Attributes:
         name: The name of the anomaly.
-        first: The kind of edge to begin with; the automaton is then in state 0.
-        steps: ``steps[state][kind]`` is the next state; an edge kind that is missing is forbidden.
-        extra: ``extra[state]`` is the next state after a process or realtime edge, or -1 if such
+        first_edge: The kind of edge to begin with; the automaton is then in state 0.
+        transitions: ``transitions[state][kind]`` is the next state; an edge kind that is missing is forbidden.
+        extra_transitions: ``extra_transitions[state]`` is the next state after a process or realtime edge, or -1 if such
             edges are forbidden there.
         accepts: The accepting states; the walk must be in one when it returns to its first node.
         per_key: True if ww edges on the key of the first edge count as a kind of their own,
@@ -59,9 +67,9 @@ class CycleClass:
     """
 
     name: str
-    first: int
-    steps: tuple[Mapping[int, int], ...]
-    extra: tuple[int, ...]
+    first_edge: int
+    transitions: tuple[Mapping[int, int], ...]
+    extra_transitions: tuple[int, ...]
     accepts: tuple[int, ...]
     per_key: bool = False
 
@@ -71,108 +79,123 @@ class CycleClass:
         -1 means that the edge is forbidden. ``extras`` lists the further kinds of edges (process,
         realtime) that the cycle may use.
         """
-        table = np.full((len(self.steps), SAME_KEY + self.per_key), -1, dtype=np.int64)
-        for state, steps in enumerate(self.steps):
+        table = np.full((len(self.transitions), SAME_KEY + self.per_key), -1, dtype=np.int64)
+        for state, steps in enumerate(self.transitions):
             for kind, after in steps.items():
                 table[state, kind] = after
             for kind in extras:
-                table[state, kind] = self.extra[state]
-            table[state, ON] = state
+                table[state, kind] = self.extra_transitions[state]
+            table[state, AUXILIARY] = state
         return table
 
     def accepting(self) -> UInt8s:
-        flags = np.zeros(len(self.steps), dtype=np.uint8)
+        flags = np.zeros(len(self.transitions), dtype=np.uint8)
         flags[list(self.accepts)] = 1
         return flags
 
 
-def _all(kinds: Sequence[int], state: int) -> dict[int, int]:
+def _transitions_to(kinds: Sequence[int], state: int) -> dict[int, int]:
     return dict.fromkeys(kinds, state)
 
 
-G0: Final = CycleClass(name="G0", first=WW, steps=({WW: 0},), extra=(0,), accepts=(0,))
-G1C: Final = CycleClass(name="G1c", first=WR, steps=(_all(_DEPENDS, 0),), extra=(0,), accepts=(0,))
+G0: Final = CycleClass(
+    name="G0", first_edge=WW, transitions=({WW: 0},), extra_transitions=(0,), accepts=(0,)
+)
+G1C: Final = CycleClass(
+    name="G1c",
+    first_edge=WR,
+    transitions=(_transitions_to(_DEPENDENCIES, 0),),
+    extra_transitions=(0,),
+    accepts=(0,),
+)
 G_SINGLE: Final = CycleClass(
-    name="G-single", first=RW, steps=(_all(_DEPENDS, 0),), extra=(0,), accepts=(0,)
+    name="G-single",
+    first_edge=RW,
+    transitions=(_transitions_to(_DEPENDENCIES, 0),),
+    extra_transitions=(0,),
+    accepts=(0,),
 )
 G_NONADJACENT: Final = CycleClass(
     # States 0 and 1: one rw edge so far. States 2 and 3: several.
     # In states 0 and 2 the last edge was rw, so the next one must not be.
     name="G-nonadjacent",
-    first=RW,
-    steps=(
-        _all(_DEPENDS, 1),
-        {**_all(_DEPENDS, 1), RW: 2},
-        _all(_DEPENDS, 3),
-        {**_all(_DEPENDS, 3), RW: 2},
+    first_edge=RW,
+    transitions=(
+        _transitions_to(_DEPENDENCIES, 1),
+        {**_transitions_to(_DEPENDENCIES, 1), RW: 2},
+        _transitions_to(_DEPENDENCIES, 3),
+        {**_transitions_to(_DEPENDENCIES, 3), RW: 2},
     ),
-    extra=(1, 1, 3, 3),
+    extra_transitions=(1, 1, 3, 3),
     accepts=(3,),
 )
 G2_ITEM: Final = CycleClass(
     # States: 0, just after the first rw edge; 1, after an edge other than rw; 2, just after a later
     # rw edge; 3, two rw edges in a row have been seen.
     name="G2-item",
-    first=RW,
-    steps=(
-        {**_all(_DEPENDS, 1), RW: 3},
-        {**_all(_DEPENDS, 1), RW: 2},
-        {**_all(_DEPENDS, 1), RW: 3},
-        {**_all(_DEPENDS, 3), RW: 3},
+    first_edge=RW,
+    transitions=(
+        {**_transitions_to(_DEPENDENCIES, 1), RW: 3},
+        {**_transitions_to(_DEPENDENCIES, 1), RW: 2},
+        {**_transitions_to(_DEPENDENCIES, 1), RW: 3},
+        {**_transitions_to(_DEPENDENCIES, 3), RW: 3},
     ),
-    extra=(1, 1, 1, 3),
+    extra_transitions=(1, 1, 1, 3),
     accepts=(2, 3),
 )
 FRACTURED_READ: Final = CycleClass(
     # The reader missed a version, but read something else that its writer had written.
     name="fractured-read",
-    first=RW,
-    steps=({SAME_KEY: 0, WR: 1}, {}),
-    extra=(-1, -1),
+    first_edge=RW,
+    transitions=({SAME_KEY: 0, WR: 1}, {}),
+    extra_transitions=(-1, -1),
     accepts=(1,),
     per_key=True,
 )
 WRITE_CONFLICT: Final = CycleClass(
     # The reader missed a version, and yet overwrote something that its writer had written.
     name="write-conflict",
-    first=RW,
-    steps=({SAME_KEY: 0, **_all(_WRITES, 1)}, {}),
-    extra=(-1, -1),
+    first_edge=RW,
+    transitions=({SAME_KEY: 0, **_transitions_to(_WRITES, 1)}, {}),
+    extra_transitions=(-1, -1),
     accepts=(0, 1),
     per_key=True,
 )
 G_CURSOR: Final = CycleClass(
     # The reader missed a version, and then overwrote it.
     name="G-cursor",
-    first=RW,
-    steps=({SAME_KEY: 0},),
-    extra=(-1,),
+    first_edge=RW,
+    transitions=({SAME_KEY: 0},),
+    extra_transitions=(-1,),
     accepts=(0,),
     per_key=True,
 )
 CAUSAL_VIOLATION: Final = CycleClass(
     # The reader missed a version whose writer is in its causal past.
     name="causal-violation",
-    first=RW,
-    steps=({SAME_KEY: 0, WR: 1}, {WR: 1}),
-    extra=(1, 1),
+    first_edge=RW,
+    transitions=({SAME_KEY: 0, WR: 1}, {WR: 1}),
+    extra_transitions=(1, 1),
     accepts=(1,),
     per_key=True,
 )
 PREFIX_VIOLATION: Final = CycleClass(
     # Every rw edge comes right after a wr edge. States: the last edge was wr (1) or not (0).
     name="prefix-violation",
-    first=RW,
-    steps=({**_all(_WRITES, 0), WR: 1}, {**_all(_WRITES, 0), WR: 1, RW: 0}),
-    extra=(1, 1),
+    first_edge=RW,
+    transitions=(
+        {**_transitions_to(_WRITES, 0), WR: 1},
+        {**_transitions_to(_WRITES, 0), WR: 1, RW: 0},
+    ),
+    extra_transitions=(1, 1),
     accepts=(1,),
 )
 G_UPDATE: Final = CycleClass(
     # Any cycle in which all transactions write, except for one at most.
     name="G-update",
-    first=RW,
-    steps=({**_all(_DEPENDS, 0), RW: 0},),
-    extra=(0,),
+    first_edge=RW,
+    transitions=({**_transitions_to(_DEPENDENCIES, 0), RW: 0},),
+    extra_transitions=(0,),
     accepts=(0,),
 )
 
@@ -187,7 +210,7 @@ class Step:
     key: int
 
 
-def name_of(steps: Sequence[Step]) -> str:
+def classify_cycle(steps: Sequence[Step]) -> str:
     """Name a cycle by the kinds of its edges alone (Adya's phenomena, as Elle names them)."""
     kinds = [step.kind for step in steps]
     suffix = "-realtime" if REALTIME in kinds else "-process" if PROCESS in kinds else ""

@@ -21,7 +21,7 @@ from hearsay.checker.base import Deadline
 from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
     CAUSAL_VIOLATION,
-    EXTRAS,
+    EXTRA_EDGE_KINDS,
     FRACTURED_READ,
     G0,
     G1C,
@@ -35,17 +35,17 @@ from hearsay.checker.transactions.cycles.classes import (
     WRITE_CONFLICT,
     CycleClass,
     Step,
-    name_of,
+    classify_cycle,
 )
 from hearsay.checker.transactions.cycles.graph import (
     Bools,
     Graph,
     adjacency,
-    components,
     is_of_kinds,
+    strong_components,
 )
-from hearsay.checker.transactions.engine import engine
-from hearsay.checker.transactions.kernels import ON, RW, WR, WW, WW_INFERRED
+from hearsay.checker.transactions.engine import jit_functions
+from hearsay.checker.transactions.kernels import AUXILIARY, RW, WR, WW, WW_INFERRED
 from hearsay.histories.columns import Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5
@@ -82,7 +82,7 @@ def find_cycles(
     update_txns: UInt8s,
     *,
     known: Iterable[str],
-    wanted: Iterable[str],
+    requested: Iterable[str],
     deadline: Deadline,
 ) -> Cycles:
     """Find example cycles for the anomalies in a dependency graph, short ones first.
@@ -97,20 +97,20 @@ def find_cycles(
         cyclic: A mask that is true for each edge on a cycle.
         update_txns: Shape (txns,), 1 for each transaction that writes.
         known: Anomalies that the history is known to have.
-        wanted: The models that were asked for. Anomalies that none of them forbids get only one
+        requested: The models that were asked for. Anomalies that none of them forbids get only one
             example, which need not be the shortest.
         deadline: Checked between searches; classes that were not searched by then are undecided.
     """
     if not cyclic.any():
         return Cycles((), ())
-    region = _Region(graph, cyclic, update_txns)
-    hunt = _Hunt(region, known, wanted, deadline)
-    hunt.adya()
-    hunt.patterns()
-    return Cycles(tuple(hunt.found), tuple(hunt.undecided))
+    subgraph = _CyclicSubgraph(graph, cyclic, update_txns)
+    search = _CycleSearch(subgraph, known, requested, deadline)
+    search.find_adya_cycles()
+    search.find_special_cycles()
+    return Cycles(tuple(search.found), tuple(search.undecided))
 
 
-class _Region:
+class _CyclicSubgraph:
     """The part of a graph that lies on cycles, with its nodes numbered from 0."""
 
     def __init__(self, graph: Graph, cyclic: Bools, update_txns: UInt8s) -> None:
@@ -125,88 +125,92 @@ class _Region:
         self.key = graph.key[cyclic].astype(np.int64)
         self.edges = np.stack([self.src, self.dst, self.kind, self.key])
         self.nodes = len(nodes)
-        self.name = nodes
+        self.original_node = nodes
         self.auxiliary = (nodes >= graph.txns).astype(np.int64)
         self.reads_only = np.zeros(self.nodes, dtype=np.uint8)
         is_txn = self.auxiliary == 0
         self.reads_only[is_txn] = 1 - update_txns[nodes[is_txn]]
         # Each search may look at the whole region.
-        self.run = engine(_SEARCHES * (self.nodes + len(self.src)))
+        self.jit = jit_functions(_SEARCHES * (self.nodes + len(self.src)))
 
-    def of_kinds(self, kinds: Sequence[int]) -> NDArray[np.intp]:
+    def edges_of_kinds(self, kinds: Sequence[int]) -> NDArray[np.intp]:
         """Return the indices of the edges that make up the dependencies of these kinds.
 
         A dependency may be a path through helper nodes (see ``Graph``), so all edges that leave
         such nodes are included.
         """
-        return np.flatnonzero(is_of_kinds(self.kind, [*kinds, ON]))
+        return np.flatnonzero(is_of_kinds(self.kind, [*kinds, AUXILIARY]))
 
     def within_components(self, edges: NDArray[np.intp], kind: int) -> Int64s:
         """Return the edges of this kind that lie on a cycle made only of ``edges``."""
-        _, component = components(self.nodes, self.src[edges], self.dst[edges])
+        _, component = strong_components(self.nodes, self.src[edges], self.dst[edges])
         inside = edges[component[self.src[edges]] == component[self.dst[edges]]]
         chosen: Int64s = inside[self.kind[inside] == kind].astype(np.int64)
         return chosen
 
-    def closing(self, kinds: Sequence[int]) -> Int64s:
+    def closing_rw_edges(self, kinds: Sequence[int]) -> Int64s:
         """Return each rw edge that closes a cycle whose other edges have a kind in ``kinds``."""
-        travel = self.of_kinds(kinds)
-        _, component = components(self.nodes, self.src[travel], self.dst[travel])
-        forward = travel[np.argsort(-component[self.src[travel]], kind="stable")]
+        path_edges = self.edges_of_kinds(kinds)
+        _, component = strong_components(self.nodes, self.src[path_edges], self.dst[path_edges])
+        forward = path_edges[np.argsort(-component[self.src[path_edges]], kind="stable")]
         candidates = np.flatnonzero(self.kind == RW)
         closes = np.zeros(len(candidates), dtype=np.uint8)
         reach = np.zeros(self.nodes, dtype=np.int64)
-        self.run.closing(self.src, self.dst, forward, candidates, reach, closes)
+        self.jit.mark_closing_edges(self.src, self.dst, forward, candidates, reach, closes)
         chosen: Int64s = candidates[closes == 1].astype(np.int64)
         return chosen
 
-    def layered_edges(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
+    def layered_edges(self, before_rw: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
 
-        ``after_write`` lists those kinds. If it has every kind but rw, for example, the cycles are
+        ``before_rw`` lists those kinds. If it has every kind but rw, for example, the cycles are
         those without two rw edges in a row. Cycles consist of ww, wr and rw edges, and of the kinds
         in ``extras`` (process, realtime).
 
-        Each node is split in two, to remember how it was entered: by a kind in ``after_write``, or
+        Each node is split in two, to remember how it was entered: by a kind in ``before_rw``, or
         by another kind. Only the first copy keeps its outgoing rw edges.
         """
-        edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
+        edges = self.edges_of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]
-        carried = kind == ON
-        good = is_of_kinds(kind, after_write)
+        is_aux = kind == AUXILIARY
+        allows_rw = is_of_kinds(kind, before_rw)
         from_good = 2 * src
         from_other = 2 * src + 1
-        to = 2 * dst + ~good
+        to = 2 * dst + ~allows_rw
         low = np.concatenate([from_good, from_other[kind != RW]])
         high = np.concatenate(
-            [np.where(carried, 2 * dst, to), np.where(carried, 2 * dst + 1, to)[kind != RW]]
+            [np.where(is_aux, 2 * dst, to), np.where(is_aux, 2 * dst + 1, to)[kind != RW]]
         )
-        _, component = components(2 * self.nodes, low, high)
-        whole = component[low[: len(edges)]] == component[high[: len(edges)]]
-        chosen: Int64s = edges[whole & (kind == RW)].astype(np.int64)
+        _, component = strong_components(2 * self.nodes, low, high)
+        on_cycle = component[low[: len(edges)]] == component[high[: len(edges)]]
+        chosen: Int64s = edges[on_cycle & (kind == RW)].astype(np.int64)
         return chosen
 
 
-class _Hunt:
+class _CycleSearch:
     """Collects example cycles of each anomaly from the cyclic part of a dependency graph."""
 
     def __init__(
-        self, region: _Region, known: Iterable[str], wanted: Iterable[str], deadline: Deadline
+        self,
+        subgraph: _CyclicSubgraph,
+        known: Iterable[str],
+        requested: Iterable[str],
+        deadline: Deadline,
     ) -> None:
-        self._region = region
+        self._subgraph = subgraph
         self._known = tuple(known)
-        self._wanted = frozenset().union(*map(implied_by, wanted))
+        self._requested = frozenset().union(*map(implied_by, requested))
         self._deadline = deadline
-        self._by_source = adjacency(region.nodes, region.src, region.run)
-        self._single: Int64s = np.empty(0, dtype=np.int64)
+        self._by_source = adjacency(subgraph.nodes, subgraph.src, subgraph.jit)
+        self._g_single_edges: Int64s = np.empty(0, dtype=np.int64)
         self.found: list[Cycle] = []
         self.undecided: list[str] = []
 
-    def adya(self) -> None:
+    def find_adya_cycles(self) -> None:
         """Find cycles of G0 to G2 and their variants, from the worst class to the mildest."""
         settled: set[str] = set()
         for suffix in SUFFIXES:
-            extras = EXTRAS[suffix]
+            extras = EXTRA_EDGE_KINDS[suffix]
             proven = False
             for kind in (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM):
                 if kind.name in settled:
@@ -219,20 +223,20 @@ class _Hunt:
                 self._search(kind, suffix, first, proven=not proven)
                 proven = True
 
-    def patterns(self) -> None:
+    def find_special_cycles(self) -> None:
         """Find special cycles, such as fractured reads, that Adya's classes do not single out."""
-        region = self._region
+        subgraph = self._subgraph
         for kind in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
-            if kind is FRACTURED_READ or self._tells_more(kind):
-                self._search(kind, "", self._single, proven=False)
-        if self._tells_more(PREFIX_VIOLATION):
-            self._search(PREFIX_VIOLATION, "", region.layered_edges((WR,), ()), proven=True)
-        if self._tells_more(G_UPDATE):
-            edges = region.of_kinds((WW, WW_INFERRED, WR, RW))
-            first = region.within_components(edges, RW)
-            self._search(G_UPDATE, "", first, proven=False, banned=region.reads_only)
+            if kind is FRACTURED_READ or self._rules_out_more(kind):
+                self._search(kind, "", self._g_single_edges, proven=False)
+        if self._rules_out_more(PREFIX_VIOLATION):
+            self._search(PREFIX_VIOLATION, "", subgraph.layered_edges((WR,), ()), proven=True)
+        if self._rules_out_more(G_UPDATE):
+            edges = subgraph.edges_of_kinds((WW, WW_INFERRED, WR, RW))
+            first = subgraph.within_components(edges, RW)
+            self._search(G_UPDATE, "", first, proven=False, banned=subgraph.reads_only)
 
-    def _tells_more(self, kind: CycleClass) -> bool:
+    def _rules_out_more(self, kind: CycleClass) -> bool:
         """Return whether finding this anomaly would rule out any further consistency model."""
         so_far = ruled_out_by([*self._known, *(cycle.name for cycle in self.found)])
         return not frozenset(RULES_OUT[kind.name]) <= frozenset(so_far)
@@ -243,24 +247,24 @@ class _Hunt:
         Each returned edge is already known to lie on a cycle that shows this anomaly or a worse
         one. Cycles may also use the kinds of edges in ``extras`` (process, realtime).
         """
-        region = self._region
+        subgraph = self._subgraph
         depends = (WW, WW_INFERRED, WR, *extras)
         match kind.name:
             case "G0":
-                return region.within_components(region.of_kinds((WW, *extras)), WW)
+                return subgraph.within_components(subgraph.edges_of_kinds((WW, *extras)), WW)
             case "G1c":
-                edges = region.of_kinds(depends)
-                first = region.within_components(edges, WR)
-                return first if len(first) else region.within_components(edges, WW_INFERRED)
+                edges = subgraph.edges_of_kinds(depends)
+                first = subgraph.within_components(edges, WR)
+                return first if len(first) else subgraph.within_components(edges, WW_INFERRED)
             case "G-single":
-                first = region.closing(depends)
+                first = subgraph.closing_rw_edges(depends)
                 if not extras:
-                    self._single = first
+                    self._g_single_edges = first
                 return first
             case "G-nonadjacent":
-                return region.layered_edges(depends, extras)
+                return subgraph.layered_edges(depends, extras)
             case _:
-                return region.within_components(region.of_kinds((*depends, RW)), RW)
+                return subgraph.within_components(subgraph.edges_of_kinds((*depends, RW)), RW)
 
     def _search(
         self,
@@ -280,38 +284,42 @@ class _Hunt:
                 it has found one.
             banned: Marks the graph nodes that a cycle may start from, but not pass through.
         """
-        region = self._region
+        subgraph = self._subgraph
         if len(first) and self._deadline():
             self.undecided.append(kind.name + suffix)
             return
-        shown = np.zeros(region.nodes, dtype=np.uint8)
+        shown = np.zeros(subgraph.nodes, dtype=np.uint8)
         avoid = shown if banned is None else banned.copy()
-        enough = _WORK_MAX * (len(region.src) + 1_000)
-        give_up = _WORK_UNLIMITED if proven else 8 * enough
-        seen, most = 0, EXAMPLES_MAX
+        soft_limit = _WORK_MAX * (len(subgraph.src) + 1_000)
+        hard_limit = _WORK_UNLIMITED if proven else 8 * soft_limit
+        seen, examples_max = 0, EXAMPLES_MAX
         # Of equally short cycles, the first one that is found is kept: make that the earliest.
-        first = first[np.argsort(np.maximum(region.src[first], region.dst[first]), kind="stable")]
-        if self._wanted.isdisjoint(RULES_OUT[kind.name + suffix]):
-            enough, most = 0, 1
-        while len(first) and seen < most and not (seen and self._deadline()):
-            first = first[(shown[region.src[first]] | shown[region.dst[first]]) == 0]
-            edges, work = self._shortest(kind, EXTRAS[suffix], first, avoid, (enough, give_up))
+        first = first[
+            np.argsort(np.maximum(subgraph.src[first], subgraph.dst[first]), kind="stable")
+        ]
+        if self._requested.isdisjoint(RULES_OUT[kind.name + suffix]):
+            soft_limit, examples_max = 0, 1
+        while len(first) and seen < examples_max and not (seen and self._deadline()):
+            first = first[(shown[subgraph.src[first]] | shown[subgraph.dst[first]]) == 0]
+            edges, work = self._shortest(
+                kind, EXTRA_EDGE_KINDS[suffix], first, avoid, (soft_limit, hard_limit)
+            )
             if not edges:
                 # An Adya class is never undecided: its search gives up only after a worse class was
                 # found, and that one already rules out the same models.
-                if not seen and work >= give_up and kind not in _ADYA:
+                if not seen and work >= hard_limit and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return
-            steps = _simplest(kind, self._steps(edges))
-            cycle = Cycle(_special_name(kind, steps), steps)
+            steps = _simple_cycle(kind, self._steps(edges))
+            cycle = Cycle(_specific_name(kind, steps), steps)
             # The walk may reduce to a cycle of a worse class, which may have been found already.
             if cycle not in self.found:
                 self.found.append(cycle)
-            shown[region.src[edges]] = 1
-            avoid[region.src[edges]] = 1
+            shown[subgraph.src[edges]] = 1
+            avoid[subgraph.src[edges]] = 1
             seen += 1
-            enough = max(0, enough - work)
-            give_up = enough
+            soft_limit = max(0, soft_limit - work)
+            hard_limit = soft_limit
 
     def _shortest(
         self,
@@ -326,95 +334,95 @@ class _Hunt:
         The search stops early at a cycle of length two. It also stops after examining ``limits[0]``
         edges if it has found a cycle, or ``limits[1]`` edges if it has not.
         """
-        region = self._region
+        subgraph = self._subgraph
         table = kind.table(extras)
         accepts = kind.accepting()
         states = len(table)
-        places = region.nodes * states
-        way = np.full((2, places), -1, dtype=np.int64)
-        queues = np.empty((3, 2 * places + 2), dtype=np.int64)
+        vertices = subgraph.nodes * states
+        bfs_tree = np.full((2, vertices), -1, dtype=np.int64)
+        queues = np.empty((3, 2 * vertices + 2), dtype=np.int64)
         best: list[int] = []
         length_max = 1 << 30
         done = 0
         for edge in first:
-            place, work, used = region.run.walk_home(
+            vertex, work, used = subgraph.jit.shortest_cycle(
                 self._by_source.start,
                 self._by_source.order,
-                region.edges,
-                region.auxiliary,
+                subgraph.edges,
+                subgraph.auxiliary,
                 avoid,
                 edge,
                 table,
                 accepts,
                 length_max,
-                way,
+                bfs_tree,
                 queues,
             )
             done += work
-            if place >= 0:
-                length_max = int(way[0, place]) - 1
+            if vertex >= 0:
+                length_max = int(bfs_tree[0, vertex]) - 1
                 best = []
-                while (led := int(way[1, place])) >= 0:
-                    best.append(led // states)
-                    place = region.src[best[-1]] * states + led % states
+                while (parent := int(bfs_tree[1, vertex])) >= 0:
+                    best.append(parent // states)
+                    vertex = subgraph.src[best[-1]] * states + parent % states
                 best.append(int(edge))
                 best.reverse()
-            way[0, queues[2, :used]] = -1
+            bfs_tree[0, queues[2, :used]] = -1
             if length_max < 2 or done >= limits[0 if best else 1]:
                 break
         return best, done
 
     def _steps(self, edges: Sequence[int]) -> tuple[Step, ...]:
         """Convert a path to dependencies between transactions, skipping its auxiliary nodes."""
-        region = self._region
+        subgraph = self._subgraph
         steps: list[Step] = []
-        begun: Any = None
+        first_edge: Any = None
         for edge in edges:
-            begun = edge if begun is None else begun
-            if region.auxiliary[region.dst[edge]]:
+            first_edge = edge if first_edge is None else first_edge
+            if subgraph.auxiliary[subgraph.dst[edge]]:
                 continue
             steps.append(
                 Step(
-                    src=int(region.name[region.src[begun]]),
-                    dst=int(region.name[region.dst[edge]]),
-                    kind=int(region.kind[begun]),
-                    key=int(region.key[begun]),
+                    src=int(subgraph.original_node[subgraph.src[first_edge]]),
+                    dst=int(subgraph.original_node[subgraph.dst[edge]]),
+                    kind=int(subgraph.kind[first_edge]),
+                    key=int(subgraph.key[first_edge]),
                 )
             )
-            begun = None
+            first_edge = None
         return tuple(steps)
 
 
 _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 
 
-def _simplest(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _simple_cycle(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
-    wanted = name_of(steps)
+    wanted = classify_cycle(steps)
 
     def is_other(part: tuple[Step, ...]) -> bool:
         if kind is PREFIX_VIOLATION:
             return any(step.kind == RW and part[at - 1].kind != WR for at, step in enumerate(part))
-        return name_of(part) != wanted
+        return classify_cycle(part) != wanted
 
     while True:
         seen: dict[int, int] = {}
-        for place, step in enumerate(steps):
+        for index, step in enumerate(steps):
             if step.src in seen:
-                inner = steps[seen[step.src] : place]
-                outer = steps[: seen[step.src]] + steps[place:]
+                inner = steps[seen[step.src] : index]
+                outer = steps[: seen[step.src]] + steps[index:]
                 steps = min(inner, outer, key=lambda part: (is_other(part), len(part)))
                 break
-            seen[step.src] = place
+            seen[step.src] = index
         else:
             return steps
 
 
-def _special_name(kind: CycleClass, steps: Sequence[Step]) -> str:
+def _specific_name(kind: CycleClass, steps: Sequence[Step]) -> str:
     """Return the most specific name for a cycle, such as ``write-skew`` instead of ``G2-item``."""
     if kind not in _ADYA:
         return kind.name
-    name = name_of(steps)
+    name = classify_cycle(steps)
     if name == "G-nonadjacent" and len(steps) == 4 and {step.kind for step in steps} == {RW, WR}:
         return "long-fork"
     keys = {step.key for step in steps}

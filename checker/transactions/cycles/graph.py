@@ -9,7 +9,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.kernels import WW_INFERRED
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 
@@ -24,7 +24,7 @@ class Graph:
 
     A dependency may pass through auxiliary nodes, so that a many-to-many relation takes only linear
     space. The first edge of such a path has the kind of the dependency, and the edges out of
-    auxiliary nodes have the kind ``kernels.ON``.
+    auxiliary nodes have the kind ``kernels.AUXILIARY``.
 
     Attributes:
         txns: Number of transactions.
@@ -58,45 +58,45 @@ def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
     """
     chosen = np.zeros(_KINDS, dtype=np.bool_)
     chosen[list(kinds)] = True
-    has_one: Bools = chosen[kind]
-    return has_one
+    mask: Bools = chosen[kind]
+    return mask
 
 
-def adjacency(nodes: int, src: NDArray[Any], run: Any) -> Adjacency:
+def adjacency(nodes: int, src: NDArray[Any], jit: Any) -> Adjacency:
     """Group edges by their source.
 
     Cost: O(nodes + edges).
     """
     start = np.zeros(nodes + 1, dtype=np.int64)
     order = np.empty(len(src), dtype=np.int64)
-    run.adjacency(src, start, order)
+    jit.adjacency(src, start, order)
     return Adjacency(start, order)
 
 
-def components(nodes: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
+def strong_components(nodes: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
     """Return the number of strongly connected components, and the component of each node.
 
     The components are numbered in reverse topological order, sinks first.
     """
-    run = engine(nodes + 2 * len(src))
-    by_source = adjacency(nodes, src, run)
+    jit = jit_functions(nodes + 2 * len(src))
+    by_source = adjacency(nodes, src, jit)
     component = np.full(nodes, -1, dtype=np.int32)
     index = np.full(nodes, -1, dtype=np.int32)
     low, stack, path = (np.empty(nodes + 1, dtype=np.int32) for _ in range(3))
     cursor = np.empty(nodes, dtype=np.int64)
-    found = run.components(
+    count = jit.components(
         by_source.start, by_source.order, dst, component, index, low, stack, path, cursor
     )
-    return int(found), component
+    return int(count), component
 
 
-def on_cycles(graph: Graph) -> Bools:
+def cyclic_edge_mask(graph: Graph) -> Bools:
     """Return a mask that is true for each edge that lies on a cycle.
 
     Cost: O(nodes + edges).
     """
-    found, component = components(graph.nodes, graph.src, graph.dst)
-    if found == graph.nodes:
+    count, component = strong_components(graph.nodes, graph.src, graph.dst)
+    if count == graph.nodes:
         return np.zeros(len(graph.src), dtype=np.bool_)
     within: Bools = component[graph.src] == component[graph.dst]
     return within

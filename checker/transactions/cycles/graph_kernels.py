@@ -4,7 +4,7 @@ They find strongly connected components, decide which edges close a cycle, and w
 the shortest cycle that an automaton (``classes.CycleClass``) accepts.
 
 Example: transactions A and B missed each other's writes, so there are rw edges A -> B and B -> A.
-``walk_home`` starts with A -> B. The automaton of G2-item lets it follow B -> A, so a G2-item cycle
+``shortest_cycle`` starts with A -> B. The automaton of G2-item lets it follow B -> A, so a G2-item cycle
 is found. The automaton of G-single forbids a second rw edge, so no G-single cycle is found.
 """
 
@@ -76,10 +76,10 @@ def components(
         cursor[root] = start[root]
         while depth >= 0:
             u = path[depth]
-            at = cursor[u]
-            if at < start[u + 1]:
-                cursor[u] = at + 1
-                v = dst[order[at]]
+            i = cursor[u]
+            if i < start[u + 1]:
+                cursor[u] = i + 1
+                v = dst[order[i]]
                 if index[v] < 0:
                     index[v] = counter
                     low[v] = counter
@@ -106,24 +106,24 @@ def components(
     return found
 
 
-def closing(
-    src: Array, dst: Array, by_source: Array, from_edges: Array, reach: Array, closes: Array
+def mark_closing_edges(
+    src: Array, dst: Array, by_source: Array, candidates: Array, reach: Array, closes: Array
 ) -> None:
-    """Mark each edge in ``from_edges`` that forms a cycle with a path of ``by_source`` edges.
+    """Mark each edge in ``candidates`` that forms a cycle with a path of ``by_source`` edges.
 
     Args:
         src, dst: All edges.
         by_source: The edges that the path may use, sorted topologically by the strongly connected
             component in which they start.
-        from_edges: The candidates.
+        candidates: The candidates.
         reach: Scratch space, one 64-bit word per node.
         closes: Output; set to 1 for each candidate that lies on such a cycle.
     """
-    for begin in range(0, len(from_edges), 62):  # 62 searches share one word, with a bit each.
-        end = min(begin + 62, len(from_edges))
+    for begin in range(0, len(candidates), 62):  # 62 searches share one word, with a bit each.
+        end = min(begin + 62, len(candidates))
         reach[:] = 0
         for i in range(begin, end):
-            reach[dst[from_edges[i]]] |= 1 << (i - begin)
+            reach[dst[candidates[i]]] |= 1 << (i - begin)
         changed = True
         while changed:
             changed = False
@@ -133,11 +133,11 @@ def closing(
                     reach[dst[e]] = new
                     changed = True
         for i in range(begin, end):
-            if reach[src[from_edges[i]]] & (1 << (i - begin)):
+            if reach[src[candidates[i]]] & (1 << (i - begin)):
                 closes[i] = 1
 
 
-def walk_home(
+def shortest_cycle(
     start: Array,
     order: Array,
     edges: Array,
@@ -147,7 +147,7 @@ def walk_home(
     table: Array,
     accepts: Array,
     length_max: int,
-    way: Array,
+    bfs_tree: Array,
     queues: Array,
 ) -> tuple[int, int, int]:
     """Find a shortest cycle that begins with edge ``first`` and matches a pattern like "one rw".
@@ -159,32 +159,32 @@ def walk_home(
     ``order[start[u] : start[u + 1]]``; ``edges`` has the rows source, target, kind and key.
 
     Return the cycle's last place (-1 if none is within ``length_max``), and the numbers of edges
-    examined and places reached. ``queues[2]`` receives those places. ``way`` receives each one's
+    examined and places reached. ``queues[2]`` receives those places. ``bfs_tree`` receives each one's
     distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
     """
     states = table.shape[0]
     same_key = table.shape[1] > SAME_KEY
-    distance, parent = way[0], way[1]
-    here, ahead, touched = queues[0], queues[1], queues[2]
-    here[0] = touched[0] = edges[1, first] * states
-    distance[here[0]], parent[here[0]] = 1, -1
+    distance, parent = bfs_tree[0], bfs_tree[1]
+    frontier, next_frontier, touched = queues[0], queues[1], queues[2]
+    frontier[0] = touched[0] = edges[1, first] * states
+    distance[frontier[0]], parent[frontier[0]] = 1, -1
     work = 0
     used = 1
-    waiting = 1
+    frontier_size = 1
     level = 1
-    while waiting > 0 and level <= length_max:
-        following = 0
-        while waiting > 0:
-            waiting -= 1
-            place = here[waiting]
-            if distance[place] != level:
+    while frontier_size > 0 and level <= length_max:
+        next_size = 0
+        while frontier_size > 0:
+            frontier_size -= 1
+            vertex = frontier[frontier_size]
+            if distance[vertex] != level:
                 continue
-            u, state = place // states, place % states
+            u, state = vertex // states, vertex % states
             if u == edges[0, first] and accepts[state]:
-                return place, work, used
+                return vertex, work, used
             step = 1 - auxiliary[u]
-            for at in range(start[u], start[u + 1]):
-                e = order[at]
+            for i in range(start[u], start[u + 1]):
+                e = order[i]
                 work += 1
                 column = edges[2, e]
                 if same_key and (column in (WW, WW_INFERRED)) and edges[3, e] == edges[3, first]:
@@ -193,21 +193,21 @@ def walk_home(
                 v = edges[1, e]
                 if after < 0 or (banned[v] and v != edges[0, first]):
                     continue
-                there = v * states + after
-                if distance[there] < 0:
-                    touched[used] = there
+                neighbor = v * states + after
+                if distance[neighbor] < 0:
+                    touched[used] = neighbor
                     used += 1
-                elif distance[there] <= level + step:
+                elif distance[neighbor] <= level + step:
                     continue
-                distance[there] = level + step
-                parent[there] = e * states + state
+                distance[neighbor] = level + step
+                parent[neighbor] = e * states + state
                 if step == 0:  # v is at the same distance as u, so visit it in this round.
-                    here[waiting] = there
-                    waiting += 1
+                    frontier[frontier_size] = neighbor
+                    frontier_size += 1
                 else:
-                    ahead[following] = there
-                    following += 1
+                    next_frontier[next_size] = neighbor
+                    next_size += 1
         level += 1
-        here[:following] = ahead[:following]
-        waiting = following
+        frontier[:next_size] = next_frontier[:next_size]
+        frontier_size = next_size
     return -1, work, used

@@ -9,7 +9,7 @@ from typing import Final
 from hearsay.checker.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
     Step,
-    name_of,
+    classify_cycle,
 )
 from hearsay.checker.transactions.cycles.find import Cycle
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
@@ -41,20 +41,20 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     print alike.
     """
     if cycle.name.endswith(("-process", "-realtime")):
-        cycle = Cycle(cycle.name, _joined(cycle.steps))
-        while len(cycle.steps) <= _SHORTENED_MAX and (shorter := _shorter(cycle, columns)):
+        cycle = Cycle(cycle.name, _merge_process_edges(cycle.steps))
+        while len(cycle.steps) <= _SHORTENED_MAX and (shorter := _shortcut(cycle, columns)):
             cycle = shorter
     steps = cycle.steps
 
-    def rank(place: int) -> tuple[bool, bool, int]:
-        last = steps[place - 1]
-        return last.kind == RW, last.kind in (PROCESS, REALTIME), -steps[place].src
+    def rank(index: int) -> tuple[bool, bool, int]:
+        last = steps[index - 1]
+        return last.kind == RW, last.kind in (PROCESS, REALTIME), -steps[index].src
 
     first = max(range(len(steps)), key=rank)
     return Cycle(cycle.name, (*steps[first:], *steps[:first]))
 
 
-def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _merge_process_edges(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Merge consecutive process-order edges of a cycle into single edges."""
     joined = [steps[0]]
     for step in steps[1:]:
@@ -65,7 +65,7 @@ def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     return tuple(joined)
 
 
-def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
+def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
     """Replace several edges of ``cycle`` by one shortcut; return None if no shortcut exists.
 
     A shortcut is a single process-order or real-time edge, and skips as many edges as possible. The
@@ -77,18 +77,18 @@ def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
         each[rows].tolist() for each in (columns.process, columns.invoked, columns.completed)
     )
     ruled_out = frozenset(ruled_out_by([cycle.name]))
-    for left_out in range(size - 2, 0, -1):
+    for skipped in range(size - 2, 0, -1):
         for begin in range(size):
-            end = (begin + left_out + 1) % size
+            end = (begin + skipped + 1) % size
             if process[begin] == process[end] and rows[begin] < rows[end]:
                 kind = PROCESS
             elif cycle.name.endswith("-realtime") and completed[begin] < invoked[end]:
                 kind = REALTIME
             else:
                 continue
-            rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - left_out - 1]
+            rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - skipped - 1]
             steps = (Step(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
-            name = name_of(steps)
+            name = classify_cycle(steps)
             if ruled_out <= frozenset(ruled_out_by([name])):
                 return Cycle(name, steps)
     return None

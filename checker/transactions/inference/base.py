@@ -10,12 +10,12 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.transactions.cycles.graph import Graph
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.kernels import WW, WW_INFERRED
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.txn_columns import OK, WRITE, TxnColumns
 
-PAIRS_KEPT: Final = 64
+LOST_UPDATE_EXAMPLES_MAX: Final = 64
 """The number of lost updates that are kept as examples; further ones are only counted."""
 
 
@@ -58,32 +58,32 @@ class Inferred:
     Attributes:
         columns: The history.
         writes: The writes of that history.
-        longest: The read that saw the longest list of each key, or -1; not used for registers.
+        longest_read: The read that saw the longest list of each key, or -1; not used for registers.
         position: The index of each version in its key's longest list, or -1.
         committed: True for each transaction that certainly took effect.
         external: True for each read of a key that the same transaction had not yet written.
-        problem: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
+        problem_flags: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
         unordered: True for each key whose reads contradict each other about the order of its
             versions, or leave it open.
-        dirty: A dirty update on each key, or -1: a version whose transaction failed, although a
+        dirty_update: A dirty update on each key, or -1: a version whose transaction failed, although a
             committed version comes after it.
-        lost: The lost updates.
-        cyclic: The keys whose version order has a cycle.
+        lost_updates: The lost updates.
+        cyclic_keys: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
         final_reader: For each version that is taken to be final, the transaction that read it.
     """
 
     columns: TxnColumns
     writes: WriteIndex
-    longest: Int32s
+    longest_read: Int32s
     position: Int32s
     committed: UInt8s
     external: UInt8s
-    problem: UInt8s
+    problem_flags: UInt8s
     unordered: UInt8s
-    dirty: Int32s
-    lost: LostUpdates
-    cyclic: tuple[int, ...]
+    dirty_update: Int32s
+    lost_updates: LostUpdates
+    cyclic_keys: tuple[int, ...]
     graph: Graph
     final_reader: Mapping[int, int] = field(default_factory=dict)
 
@@ -103,9 +103,9 @@ class Edges:
     def arrays(self) -> tuple[Int32s, Int32s, UInt8s, Int32s]:
         return self.src, self.dst, self.kind, self.key
 
-    def reserve(self, more: int) -> None:
+    def reserve(self, extra: int) -> None:
         """Enlarge the arrays, if necessary, so that this many additional edges fit."""
-        missing = self.count + more - len(self.src)
+        missing = self.count + extra - len(self.src)
         if missing > 0:
             self.src = np.append(self.src, np.empty(missing, dtype=np.int32))
             self.dst = np.append(self.dst, np.empty(missing, dtype=np.int32))
@@ -129,7 +129,7 @@ class Edges:
         )
 
 
-def steps_of(columns: TxnColumns) -> int:
+def estimate_steps(columns: TxnColumns) -> int:
     """Estimate how many array elements the kernels visit to infer this history's dependencies.
 
     The estimate decides whether compiled kernels are worth loading. It is quadratic in the length
@@ -140,7 +140,7 @@ def steps_of(columns: TxnColumns) -> int:
 
 
 def index_writes(columns: TxnColumns) -> WriteIndex:
-    run = engine(steps_of(columns))
+    jit = jit_functions(estimate_steps(columns))
     micro, versions = len(columns.f), len(columns.values)
     writes = WriteIndex(
         txn_of=np.empty(micro, dtype=np.int32),
@@ -148,7 +148,7 @@ def index_writes(columns: TxnColumns) -> WriteIndex:
         final=np.zeros(micro, dtype=np.uint8),
         repeated=np.zeros(versions, dtype=np.uint8),
     )
-    run.index_writes(
+    jit.index_writes(
         columns.offset,
         columns.f,
         columns.key,
@@ -163,7 +163,7 @@ def index_writes(columns: TxnColumns) -> WriteIndex:
     return writes
 
 
-def surely_committed(columns: TxnColumns) -> UInt8s:
+def committed_mask(columns: TxnColumns) -> UInt8s:
     """Return 1 for each transaction with outcome ok, and 0 for the others.
 
     Kernels later change the 0 to 1 for indeterminate transactions whose writes were seen.
@@ -172,7 +172,7 @@ def surely_committed(columns: TxnColumns) -> UInt8s:
     return committed
 
 
-def writing(columns: TxnColumns) -> UInt8s:
+def writer_mask(columns: TxnColumns) -> UInt8s:
     """Return 1 for each transaction that writes, else 0."""
     total = np.concatenate([[0], np.cumsum(columns.f == WRITE)])
     any_write: UInt8s = (total[columns.offset[1:]] > total[columns.offset[:-1]]).astype(np.uint8)
@@ -180,10 +180,10 @@ def writing(columns: TxnColumns) -> UInt8s:
 
 
 def find_lost_updates(columns: TxnColumns, writes: WriteIndex, external: UInt8s) -> LostUpdates:
-    run = engine(steps_of(columns))
+    jit = jit_functions(estimate_steps(columns))
     slots = len(columns.values) + len(columns.keys)
-    one, other, slot = (np.empty(PAIRS_KEPT, dtype=np.int32) for _ in range(3))
-    count = run.lost_updates(
+    one, other, slot = (np.empty(LOST_UPDATE_EXAMPLES_MAX, dtype=np.int32) for _ in range(3))
+    count = jit.lost_updates(
         columns.offset,
         columns.f,
         columns.key,
@@ -197,12 +197,12 @@ def find_lost_updates(columns: TxnColumns, writes: WriteIndex, external: UInt8s)
         other,
         slot,
     )
-    kept = min(count, PAIRS_KEPT)
+    kept = min(count, LOST_UPDATE_EXAMPLES_MAX)
     return LostUpdates(count=int(count), one=one[:kept], other=other[:kept], slot=slot[:kept])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fans:
+class FanOuts:
     """Many-to-many dependencies between transactions, in groups called *slots*.
 
     Each source of a slot comes before all targets of that slot. For example, the readers of a
@@ -223,29 +223,29 @@ class Fans:
     slot_key: Int32s
 
 
-def link_fans(edges: Edges, fans: Fans, run: Any) -> None:
-    """Add the many-to-many dependencies that ``fans`` describes to the graph ``edges``.
+def link_fan_outs(edges: Edges, fan_outs: FanOuts, jit: Any) -> None:
+    """Add the many-to-many dependencies that ``fan_outs`` describes to the graph ``edges``.
 
     For example, each reader of a version gets a path to each transaction that overwrote it. The
     paths share auxiliary nodes, which keeps the number of edges linear. No path leads from a
-    transaction to itself. ``run`` holds the kernels, as returned by ``engine``.
+    transaction to itself. ``jit`` holds the kernels, as returned by ``jit_functions``.
     """
-    slots = len(fans.slot_key)
-    by_slot = np.sort(fans.target_slot.astype(np.int64) << 32 | fans.target_txn)
+    slots = len(fan_outs.slot_key)
+    by_slot = np.sort(fan_outs.target_slot.astype(np.int64) << 32 | fan_outs.target_txn)
     target_txn = (by_slot & 0xFFFFFFFF).astype(np.int32)
     start = np.zeros(slots + 1, dtype=np.int64)
-    np.cumsum(np.bincount(fans.target_slot, minlength=slots), out=start[1:])
+    np.cumsum(np.bincount(fan_outs.target_slot, minlength=slots), out=start[1:])
     base = np.full(slots, -1, dtype=np.int64)
-    edges.reserve(4 * len(target_txn) + 2 * len(fans.source_slot))
-    edges.count, edges.nodes = run.build_fans(
-        start, target_txn, fans.slot_key, base, edges.nodes, edges.count, *edges.arrays
+    edges.reserve(4 * len(target_txn) + 2 * len(fan_outs.source_slot))
+    edges.count, edges.nodes = jit.build_fan_outs(
+        start, target_txn, fan_outs.slot_key, base, edges.nodes, edges.count, *edges.arrays
     )
-    edges.count = run.link_fans(
-        fans.source_slot,
-        fans.source_txn,
-        fans.source_kind,
-        fans.slot_key,
-        len(fans.source_slot),
+    edges.count = jit.link_fan_outs(
+        fan_outs.source_slot,
+        fan_outs.source_txn,
+        fan_outs.source_kind,
+        fan_outs.slot_key,
+        len(fan_outs.source_slot),
         start,
         target_txn,
         base,
@@ -265,7 +265,7 @@ def distinct(numbers: NDArray[Any]) -> NDArray[Any]:
     return once
 
 
-def stable_order(numbers: NDArray[Any]) -> Int64s:
+def stable_argsort(numbers: NDArray[Any]) -> Int64s:
     """Return the indices that sort the numbers; equal numbers keep their order.
 
     The numbers must be below 2**32. The result equals ``np.argsort(numbers, kind="stable")``, but
@@ -276,7 +276,7 @@ def stable_order(numbers: NDArray[Any]) -> Int64s:
     return order[np.argsort(high[order], kind="stable")] if high.any() else order
 
 
-def made_dense(numbers: Int64s) -> Int64s:
+def densify(numbers: Int64s) -> Int64s:
     """Return ``numbers``, renumbered from 0 if they are too large to serve as array indices."""
     if not len(numbers) or numbers.max() < 4 * len(numbers) + 1024:
         return numbers

@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 
 from hearsay.checker.transactions.cycles.graph import Graph
-from hearsay.checker.transactions.engine import engine
-from hearsay.checker.transactions.inference.base import Inferred, made_dense, steps_of
+from hearsay.checker.transactions.engine import jit_functions
+from hearsay.checker.transactions.inference.base import Inferred, densify, estimate_steps
 
 
 def with_client_orders(inferred: Inferred) -> Graph:
@@ -17,7 +17,7 @@ def with_client_orders(inferred: Inferred) -> Graph:
     if they belong to the same process.
     """
     columns, graph, committed = inferred.columns, inferred.graph, inferred.committed
-    run = engine(steps_of(columns))
+    jit = jit_functions(estimate_steps(columns))
     txns = graph.txns
     capacity = len(graph.src) + 4 * txns
     src, dst, key = (np.empty(capacity, dtype=np.int32) for _ in range(3))
@@ -25,11 +25,11 @@ def with_client_orders(inferred: Inferred) -> Graph:
     edges = len(graph.src)
     for whole, part in ((src, graph.src), (dst, graph.dst), (kind, graph.kind), (key, graph.key)):
         whole[:edges] = part
-    both = made_dense(np.concatenate((columns.process, columns.session)))
+    both = densify(np.concatenate((columns.process, columns.session)))
     process, session = np.split(both, 2)
     latest = np.full(int(both.max(initial=0)) + 1, -1, dtype=np.int64)
-    edges = run.link_processes(process, session, committed, latest, edges, src, dst, kind, key)
-    edges, nodes = run.link_realtime(
+    edges = jit.link_processes(process, session, committed, latest, edges, src, dst, kind, key)
+    edges, nodes = jit.link_realtime(
         columns.invoked,
         columns.completed,
         np.argsort(columns.completed, kind="stable"),

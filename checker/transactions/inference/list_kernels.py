@@ -13,12 +13,12 @@ from __future__ import annotations
 
 from hearsay.checker.transactions.kernels import (
     ABORTED,
-    DISORDERED,
     FUTURE,
     GARBAGE,
     INCOMPATIBLE,
     INTERMEDIATE,
     INTERNAL,
+    MISORDERED,
     RW,
     WR,
     WW,
@@ -147,7 +147,7 @@ def compare_lists(
             problem[m] = flags
 
 
-def judge_lists(
+def check_list_reads(
     offset: Array,
     f: Array,
     key: Array,
@@ -215,7 +215,7 @@ def judge_lists(
             problem[m] |= flags
 
 
-def order_own_appends(
+def check_append_order(
     offset: Array,
     f: Array,
     key: Array,
@@ -228,7 +228,7 @@ def order_own_appends(
 ) -> None:
     """Mark appends that appear in the list in another order than their transaction made them.
 
-    An append gets ``DISORDERED`` in ``problem`` if the list lacks the same transaction's previous
+    An append gets ``MISORDERED`` in ``problem`` if the list lacks the same transaction's previous
     append to the key, or has it at a later position.
     """
     for t in range(len(offset) - 1):
@@ -241,7 +241,7 @@ def order_own_appends(
                 if f[b] == WRITE and key[b] == key[m]:
                     at = position[argument[b]]
                     if (at < 0 or at > position[argument[m]]) and writer[argument[b]] == b:
-                        problem[m] |= DISORDERED
+                        problem[m] |= MISORDERED
                     break
 
 
@@ -343,7 +343,7 @@ def link_list_reads(
 
     If a key's longest read is [1 2], a read of [1] follows the append of 1 (wr) and precedes that
     of 2 (rw). A read of all of [1 2] precedes every append that nobody saw. Such a read is saved in
-    ``source_slot`` (its key) and ``source_txn``, and ``link_fans`` adds its rw edges later.
+    ``source_slot`` (its key) and ``source_txn``, and ``link_fan_outs`` adds its rw edges later.
     """
     sources = 0
     for t in range(len(offset) - 1):

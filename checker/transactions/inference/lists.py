@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import (
     Edges,
-    Fans,
+    FanOuts,
     Inferred,
+    committed_mask,
+    estimate_steps,
     find_lost_updates,
     index_writes,
-    link_fans,
-    steps_of,
-    surely_committed,
+    link_fan_outs,
 )
 from hearsay.checker.transactions.kernels import RW, WW
 from hearsay.histories.columns import Int32s
@@ -32,7 +32,7 @@ def infer_from_lists(columns: TxnColumns) -> Inferred:
     """
     inference = _Inference(columns)
     inference.order_versions()
-    inference.judge_reads()
+    inference.check_reads()
     return inference.link()
 
 
@@ -41,7 +41,7 @@ class _Inference:
 
     def __init__(self, columns: TxnColumns) -> None:
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)
-        self._run = engine(steps_of(columns))
+        self._jit = jit_functions(estimate_steps(columns))
         self._columns = columns
         self._writes = index_writes(columns)
         self._longest, self._first_garbage, self._first_aborted, self._dirty = (
@@ -50,12 +50,12 @@ class _Inference:
         self._position = np.full(versions, -1, dtype=np.int32)
         self._unordered = np.zeros(keys, dtype=np.uint8)
         self._external, self._problem = (np.zeros(micro, dtype=np.uint8) for _ in range(2))
-        self._committed = surely_committed(columns)
+        self._committed = committed_mask(columns)
 
     def order_versions(self) -> None:
         """Take the order of each key's appends from the longest list that was read from it."""
         columns, writes = self._columns, self._writes
-        self._run.longest_reads(
+        self._jit.longest_reads(
             columns.offset,
             columns.f,
             columns.key,
@@ -63,7 +63,7 @@ class _Inference:
             columns.seen_offset,
             self._longest,
         )
-        self._run.order_versions(
+        self._jit.order_versions(
             self._longest,
             columns.seen_offset,
             columns.seen,
@@ -79,14 +79,14 @@ class _Inference:
             self._dirty,
         )
 
-    def judge_reads(self) -> None:
+    def check_reads(self) -> None:
         """Mark each read that contradicts the order of versions, or its own transaction.
 
         Also mark appends that appear in another order than their transaction made them.
         """
         columns, writes = self._columns, self._writes
         reads = columns.offset, columns.f, columns.key
-        self._run.compare_lists(
+        self._jit.compare_lists(
             *reads,
             columns.seen_offset,
             columns.seen,
@@ -101,7 +101,7 @@ class _Inference:
             self._unordered,
             self._problem,
         )
-        self._run.judge_lists(
+        self._jit.check_list_reads(
             *reads,
             columns.argument,
             columns.seen_offset,
@@ -115,7 +115,7 @@ class _Inference:
             self._external,
             self._problem,
         )
-        self._run.order_own_appends(
+        self._jit.check_append_order(
             *reads,
             columns.argument,
             writes.writer,
@@ -128,39 +128,39 @@ class _Inference:
     def link(self) -> Inferred:
         """Build the dependency graph, and return it with everything else that was inferred.
 
-        Call ``order_versions`` and ``judge_reads`` first.
+        Call ``order_versions`` and ``check_reads`` first.
         """
         columns = self._columns
         capacity = 2 * len(columns.values) + 2 * int(np.count_nonzero(columns.f == READ))
         edges = Edges(capacity, len(columns.index))
-        link_fans(edges, self._link(edges), self._run)
+        link_fan_outs(edges, self._link(edges), self._jit)
         return Inferred(
             columns=columns,
             writes=self._writes,
-            longest=self._longest,
+            longest_read=self._longest,
             position=self._position,
             committed=self._committed,
             external=self._external,
-            problem=self._problem,
+            problem_flags=self._problem,
             unordered=self._unordered,
-            dirty=self._dirty,
-            lost=find_lost_updates(columns, self._writes, self._external),
-            cyclic=(),
+            dirty_update=self._dirty,
+            lost_updates=find_lost_updates(columns, self._writes, self._external),
+            cyclic_keys=(),
             graph=edges.graph(columns),
         )
 
-    def _link(self, edges: Edges) -> Fans:
+    def _link(self, edges: Edges) -> FanOuts:
         """Add dependencies to ``edges``; return the remaining ones, which concern unseen appends.
 
         An append that no read saw comes after the longest list that was read from its key. So it
         follows all readers of that list, and the writer of its last element. These dependencies are
-        many-to-many, so they are returned in compact form for ``link_fans`` to add.
+        many-to-many, so they are returned in compact form for ``link_fan_outs`` to add.
         """
         columns, writes = self._columns, self._writes
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)
         first, last_txn, last_ok = (np.full(keys, -1, dtype=np.int32) for _ in range(3))
         after = np.full(versions, -1, dtype=np.int32)
-        edges.count = self._run.link_lists(
+        edges.count = self._jit.link_lists(
             self._longest,
             columns.seen_offset,
             columns.seen,
@@ -176,7 +176,7 @@ class _Inference:
             *edges.arrays,
         )
         slot, reader = (np.empty(micro, dtype=np.int32) for _ in range(2))
-        edges.count, sources = self._run.link_list_reads(
+        edges.count, sources = self._jit.link_list_reads(
             columns.offset,
             columns.f,
             columns.key,
@@ -196,10 +196,10 @@ class _Inference:
             slot,
             reader,
         )
-        unseen = self._unseen()
+        unseen = self._unseen_appends()
         last = np.stack([last_txn, np.where(last_ok == last_txn, -1, last_ok)])
         writers = np.nonzero(last >= 0)[1].astype(np.int32)
-        return Fans(
+        return FanOuts(
             source_slot=np.concatenate([slot[:sources], writers]),
             source_txn=np.concatenate([reader[:sources], last[last >= 0]]),
             source_kind=np.repeat(np.array([RW, WW], np.uint8), [sources, len(writers)]),
@@ -208,7 +208,7 @@ class _Inference:
             slot_key=np.arange(keys, dtype=np.int32),
         )
 
-    def _unseen(self) -> Int32s:
+    def _unseen_appends(self) -> Int32s:
         """Return the indices of the appends that certainly happened, but that no read saw."""
         columns, writes = self._columns, self._writes
         chosen = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))

@@ -22,7 +22,7 @@ from hearsay.checker.transactions.kernels import (
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
 
 
-def judge_registers(
+def check_register_reads(
     offset: Array,
     f: Array,
     key: Array,
@@ -124,14 +124,14 @@ def link_register_reads(
             if f[m] != READ:
                 continue
             slot = versions + key[m]
-            foreign = False
+            from_other_txn = False
             if seen_offset[m + 1] > seen_offset[m]:
                 slot = seen[seen_offset[m]]
                 if repeated[slot]:
                     continue
                 w = writer[slot]
-                foreign = w >= 0 and outcome[txn_of[w]] != FAILED and txn_of[w] != t
-                if foreign:
+                from_other_txn = w >= 0 and outcome[txn_of[w]] != FAILED and txn_of[w] != t
+                if from_other_txn:
                     src[edges] = txn_of[w]
                     dst[edges] = t
                     kind[edges] = WR
@@ -141,7 +141,7 @@ def link_register_reads(
                 source_slot[sources] = slot
                 source_txn[sources] = t
                 sources += 1
-            elif not foreign:
+            elif not from_other_txn:
                 continue
             replaced = -1
             for later in range(m + 1, offset[t + 1]):

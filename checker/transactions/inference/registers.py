@@ -15,19 +15,19 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.cycles.graph import Bools, components
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.cycles.graph import Bools, strong_components
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import (
     Edges,
-    Fans,
+    FanOuts,
     Inferred,
     WriteIndex,
+    committed_mask,
     distinct,
+    estimate_steps,
     find_lost_updates,
     index_writes,
-    link_fans,
-    steps_of,
-    surely_committed,
+    link_fan_outs,
 )
 from hearsay.checker.transactions.kernels import RW, WW, WW_INFERRED
 from hearsay.checker.transactions.options import KeyAssumptions
@@ -39,15 +39,15 @@ _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 
 
 @dataclass(frozen=True, slots=True)
-class _Successions:
-    """Pairs of register values whose order is known: ``slot[i]`` came before ``version[i]``.
+class _VersionPairs:
+    """Pairs of register values whose order is known: ``earlier[i]`` came before ``later[i]``.
 
-    Both arrays hold version numbers, but ``slot`` can also name a key's initial state. If the
+    Both arrays hold version numbers, but ``earlier`` can also name a key's initial state. If the
     written versions are 0 to 9, then 10 is the initial state of key 0, 11 that of key 1, and so on.
     """
 
-    slot: Int32s
-    version: Int32s
+    earlier: Int32s
+    later: Int32s
 
 
 def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
@@ -56,13 +56,13 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
     Cost: O(n log n) in the size of the history, times the concurrency if keys are assumed to be
     sequential or linearizable.
     """
-    run = engine(steps_of(columns))
+    jit = jit_functions(estimate_steps(columns))
     writes = index_writes(columns)
     # A write of the initial value cannot be distinguished from the state before all writes.
     writes.repeated[columns.reset[columns.reset >= 0]] = 1
     external, problem = (np.zeros(len(columns.f), dtype=np.uint8) for _ in range(2))
-    committed = surely_committed(columns)
-    run.judge_registers(
+    committed = committed_mask(columns)
+    jit.check_register_reads(
         columns.offset,
         columns.f,
         columns.key,
@@ -84,34 +84,34 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
     inferred = Inferred(
         columns=columns,
         writes=writes,
-        longest=np.full(keys, -1, dtype=np.int32),
+        longest_read=np.full(keys, -1, dtype=np.int32),
         position=np.full(versions, -1, dtype=np.int32),
         committed=committed,
         external=external,
-        problem=problem,
+        problem_flags=problem,
         unordered=np.zeros(keys, dtype=np.uint8),
-        dirty=np.full(keys, -1, dtype=np.int32),
-        lost=find_lost_updates(columns, writes, external),
-        cyclic=(),
+        dirty_update=np.full(keys, -1, dtype=np.int32),
+        lost_updates=find_lost_updates(columns, writes, external),
+        cyclic_keys=(),
         graph=edges.graph(columns),
     )
-    return _ordered(inferred, edges, readers, replaced, options or KeyAssumptions())
+    return _add_version_order_edges(inferred, edges, readers, replaced, options or KeyAssumptions())
 
 
 def _link_reads(
     columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
-) -> tuple[tuple[Int32s, Int32s], _Successions]:
+) -> tuple[tuple[Int32s, Int32s], _VersionPairs]:
     """Add wr edges to ``edges``; return who read each version, and which versions replaced it.
 
     The first result has pairs (version, transaction that read it) as two arrays. The second has
     pairs (old, new) of versions, where one transaction read the old one and then wrote the new one.
-    A key's initial state counts as a version, numbered as in ``_Successions``.
+    A key's initial state counts as a version, numbered as in ``_VersionPairs``.
     """
     reads = int(np.count_nonzero(columns.f == READ))
     source_slot, source_txn, target_slot, target_version = (
         np.empty(reads, dtype=np.int32) for _ in range(4)
     )
-    edges.count, sources, targets = engine(steps_of(columns)).link_register_reads(
+    edges.count, sources, targets = jit_functions(estimate_steps(columns)).link_register_reads(
         columns.offset,
         columns.f,
         columns.key,
@@ -131,30 +131,30 @@ def _link_reads(
         target_version,
     )
     readers = source_slot[:sources], source_txn[:sources]
-    return readers, _Successions(target_slot[:targets], target_version[:targets])
+    return readers, _VersionPairs(target_slot[:targets], target_version[:targets])
 
 
-def _ordered(
+def _add_version_order_edges(
     inferred: Inferred,
     edges: Edges,
     readers: tuple[Int32s, Int32s],
-    replaced: _Successions,
+    replaced: _VersionPairs,
     options: KeyAssumptions,
 ) -> Inferred:
     """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes."""
     columns, writes = inferred.columns, inferred.writes
     versions, keys = len(columns.values), len(columns.keys)
     inferred = replace(inferred, final_reader=_final_readers(inferred, options))
-    assumed = _assumed(inferred, options)
-    slots = np.concatenate([replaced.slot, assumed.slot])
-    later = np.concatenate([replaced.version, assumed.version])
-    cyclic = _cyclic_keys(columns, slots, later) if len(assumed.slot) else _NO_KEYS
+    assumed = _assumed_pairs(inferred, options)
+    slots = np.concatenate([replaced.earlier, assumed.earlier])
+    later = np.concatenate([replaced.later, assumed.later])
+    cyclic = _cyclic_keys(columns, slots, later) if len(assumed.earlier) else _NO_KEYS
     keep = later < versions
     keep[keep] = ~np.isin(columns.version_key[later[keep]], cyclic)
     # Keep all pairs of ``replaced``: a cycle among them is also a cycle of transactions.
-    keep[: len(replaced.slot)] = True
+    keep[: len(replaced.earlier)] = True
     slots, later = slots[keep], later[keep]
-    certain = _certainly_written(inferred, later) & ~_by_one_writer(inferred, slots, later)
+    certain = _certainly_written(inferred, later) & ~_have_same_writer(inferred, slots, later)
     slots, later = slots[certain], later[certain]
     first = _without_predecessor(inferred, later)
     slots = np.concatenate([slots, versions + columns.version_key[first]])
@@ -162,7 +162,7 @@ def _ordered(
     target_slot, target_txn = _unique_pairs(slots, writes.txn_of[writes.writer[later]])
     written = distinct(target_slot[target_slot < versions])
     written = written[_certainly_written(inferred, written)]
-    fans = Fans(
+    fan_outs = FanOuts(
         source_slot=np.concatenate([readers[0], written]).astype(np.int32),
         source_txn=np.concatenate([readers[1], writes.txn_of[writes.writer[written]]]),
         source_kind=np.repeat(
@@ -172,15 +172,15 @@ def _ordered(
         target_txn=target_txn,
         slot_key=np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)]),
     )
-    link_fans(edges, fans, engine(steps_of(columns)))
-    _link_assumed(inferred, edges, _interleaved(inferred, slots, later), _NO_KEYS)
+    link_fan_outs(edges, fan_outs, jit_functions(estimate_steps(columns)))
+    _link_assumed(inferred, edges, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
     _link_assumed(inferred, edges, assumed, cyclic)
     # A key that is cyclic even without assumptions is reported as a cycle of transactions.
     if len(cyclic):
-        cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.slot, replaced.version))]
+        cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.earlier, replaced.later))]
     return replace(
         inferred,
-        cyclic=tuple(map(int, cyclic)),
+        cyclic_keys=tuple(map(int, cyclic)),
         graph=edges.graph(columns),
     )
 
@@ -193,7 +193,7 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
     return certain
 
 
-def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
+def _have_same_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
     """Return, for each pair of versions, whether the same transaction wrote both.
 
     Pair i is ``slots[i]`` and ``later[i]``. A key's initial state has no writer, so it gives False.
@@ -224,8 +224,8 @@ def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
 
 
 def _unique_pairs(slot: Int32s, txn: Int32s) -> tuple[Int32s, Int32s]:
-    joint = distinct(slot.astype(np.int64) << 32 | txn)
-    return (joint >> 32).astype(np.int32), (joint & 0xFFFFFFFF).astype(np.int32)
+    packed = distinct(slot.astype(np.int64) << 32 | txn)
+    return (packed >> 32).astype(np.int32), (packed & 0xFFFFFFFF).astype(np.int32)
 
 
 def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
@@ -235,7 +235,7 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
     key is returned if its pairs form a cycle, or if they put anything before the initial state.
     """
     versions, keys = len(columns.values), len(columns.keys)
-    found, component = components(versions + keys, slots, later)
+    found, component = strong_components(versions + keys, slots, later)
     into_initial = later >= versions
     if found == versions + keys and not into_initial.any():
         return _NO_KEYS
@@ -280,7 +280,7 @@ def _by_final_reads(inferred: Inferred) -> Iterator[tuple[int, int]]:
             yield version, final
 
 
-def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
+def _assumed_pairs(inferred: Inferred, options: KeyAssumptions) -> _VersionPairs:
     """Return version pairs (earlier, later) that follow from ``options``."""
     pairs: dict[tuple[int, int], None] = {}
     if options.sequential_keys or options.linearizable_keys:
@@ -290,14 +290,14 @@ def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
     if inferred.final_reader:
         pairs.update(dict.fromkeys(_by_final_reads(inferred)))
     whole = np.array(list(pairs), dtype=np.int32).reshape(-1, 2)
-    return _Successions(whole[:, 0], whole[:, 1])
+    return _VersionPairs(whole[:, 0], whole[:, 1])
 
 
 @dataclass(frozen=True, slots=True)
-class _Touch:
+class _KeyAccess:
     """One transaction's use of one key: the first and the last version that it read or wrote.
 
-    The key's initial state counts as a version, numbered as in ``_Successions``.
+    The key's initial state counts as a version, numbered as in ``_VersionPairs``.
     """
 
     txn: int
@@ -306,8 +306,8 @@ class _Touch:
     last: int
 
 
-def _touches(inferred: Inferred) -> Iterator[_Touch]:
-    """Yield a ``_Touch`` for each committed transaction and each key that it read or wrote."""
+def _key_accesses(inferred: Inferred) -> Iterator[_KeyAccess]:
+    """Yield a ``_KeyAccess`` for each committed transaction and each key that it read or wrote."""
     columns, writes = inferred.columns, inferred.writes
     versions = len(columns.values)
     for txn in np.flatnonzero(inferred.committed):
@@ -326,17 +326,17 @@ def _touches(inferred: Inferred) -> Iterator[_Touch]:
         for key, slots in ends.items():
             # A value that was written twice has no single place in the order.
             if once := [slot for slot in slots if slot >= versions or not writes.repeated[slot]]:
-                yield _Touch(int(txn), key, once[0], once[-1])
+                yield _KeyAccess(int(txn), key, once[0], once[-1])
 
 
 def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
     process, session = inferred.columns.process, inferred.columns.session
     latest: dict[tuple[int, int], int] = {}
-    for touch in _touches(inferred):
-        before = latest.get((int(session[touch.txn]), touch.key), touch.first)
-        latest[int(process[touch.txn]), touch.key] = touch.last
-        if before != touch.first:
-            yield before, touch.first
+    for access in _key_accesses(inferred):
+        before = latest.get((int(session[access.txn]), access.key), access.first)
+        latest[int(process[access.txn]), access.key] = access.last
+        if before != access.first:
+            yield before, access.first
 
 
 def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
@@ -346,26 +346,26 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
     wrote B began. The initial state counts as a version. Pairs implied by other pairs are left out.
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
-    waiting: dict[int, list[_Touch]] = {}
-    frontier: dict[int, list[_Touch]] = {}
-    for touch in _touches(inferred):
-        began = invoked[touch.txn]
-        running = waiting.setdefault(touch.key, [])
+    waiting: dict[int, list[_KeyAccess]] = {}
+    frontier: dict[int, list[_KeyAccess]] = {}
+    for access in _key_accesses(inferred):
+        began = invoked[access.txn]
+        running = waiting.setdefault(access.key, [])
         done = [each for each in running if completed[each.txn] < began]
         if done:
             # A transaction that ended before one of ``done`` began is covered by transitivity.
             newest = max(invoked[each.txn] for each in done)
-            kept = frontier.get(touch.key, [])
-            frontier[touch.key] = [each for each in kept + done if completed[each.txn] >= newest]
-            waiting[touch.key] = [each for each in running if completed[each.txn] >= began]
-        for slot in dict.fromkeys(each.last for each in frontier.get(touch.key, ())):
-            if slot != touch.first:
-                yield slot, touch.first
-        if completed[touch.txn] != FOREVER:
-            waiting[touch.key].append(touch)
+            kept = frontier.get(access.key, [])
+            frontier[access.key] = [each for each in kept + done if completed[each.txn] >= newest]
+            waiting[access.key] = [each for each in running if completed[each.txn] >= began]
+        for slot in dict.fromkeys(each.last for each in frontier.get(access.key, ())):
+            if slot != access.first:
+                yield slot, access.first
+        if completed[access.txn] != FOREVER:
+            waiting[access.key].append(access)
 
 
-def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
+def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _VersionPairs:
     """Return the pairs of versions that show two transactions overwriting each other on one key.
 
     For example, the versions of x are ordered a1, b, a2, where A wrote a1 and a2, and B wrote b.
@@ -384,18 +384,18 @@ def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successio
     triples = list(zip(version_key[slots], one[mutual], other[mutual], strict=True))
     each = set(triples)
     both = np.array([(key, b, a) in each for key, a, b in triples], dtype=np.bool_)
-    return _Successions(slots[both].astype(np.int32), later[both].astype(np.int32))
+    return _VersionPairs(slots[both].astype(np.int32), later[both].astype(np.int32))
 
 
-def _link_assumed(inferred: Inferred, edges: Edges, assumed: _Successions, cyclic: Int32s) -> None:
+def _link_assumed(inferred: Inferred, edges: Edges, assumed: _VersionPairs, cyclic: Int32s) -> None:
     """Add a ww edge for each pair (earlier, later) of versions whose order is only assumed.
 
     The edge leads from the earlier version's writer to the later one's. ``cyclic`` lists the keys
     to skip, because the order of their versions is contradictory.
     """
     columns, writes = inferred.columns, inferred.writes
-    between = (assumed.slot < len(columns.values)) & (assumed.version < len(columns.values))
-    slot, later = assumed.slot[between], assumed.version[between]
+    between = (assumed.earlier < len(columns.values)) & (assumed.later < len(columns.values))
+    slot, later = assumed.earlier[between], assumed.later[between]
     keep = _certainly_written(inferred, slot) & _certainly_written(inferred, later)
     keep &= ~np.isin(columns.version_key[slot], cyclic)
     slot, later = slot[keep], later[keep]

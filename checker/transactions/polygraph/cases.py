@@ -24,16 +24,16 @@ from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.cycles.find import find_cycles
-from hearsay.checker.transactions.cycles.graph import components, on_cycles
-from hearsay.checker.transactions.inference.base import Inferred, writing
+from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask, strong_components
+from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.polygraph.problem import Accesses, polygraph_of
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.checker.transactions.words import Words
+from hearsay.checker.transactions.words import TxnDescriber
 from hearsay.histories.columns import Int64s
 from hearsay.histories.txn_columns import OK, READ
 
-FORBIDS: Final[Mapping[str, str]] = MappingProxyType(
+FORBIDDEN_ANOMALY: Final[Mapping[str, str]] = MappingProxyType(
     {
         "cursor-stability": "G-cursor",
         "monotonic-atomic-view": "observed-transaction-vanishes",
@@ -56,15 +56,15 @@ Pair: TypeAlias = tuple[int, int]
 class Case:
     """A forbidden cycle, and the orders of writes that would create it."""
 
-    guesses: tuple[Pair, ...]
+    assumptions: tuple[Pair, ...]
     cycle: tuple[Step, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class _Refutation:
-    """The proof that no order of commits has all the pairs ``blamed``."""
+    """The proof that no order of commits has all the pairs ``conflict_set``."""
 
-    blamed: frozenset[Pair]
+    conflict_set: frozenset[Pair]
     cases: tuple[Case, ...]
 
 
@@ -74,7 +74,7 @@ class CaseSearch:
     Args:
         inferred: The history; it must have no G1c.
         accesses: Its reads and writes.
-        model: A key of ``FORBIDS``.
+        model: A key of ``FORBIDDEN_ANOMALY``.
         budget: Only its deadline is used.
         lists: True if reads return lists.
 
@@ -89,14 +89,20 @@ class CaseSearch:
         self._accesses = accesses
         self._model = model
         self._budget = budget
-        self._words = Words(inferred, lists=lists)
+        self._describer = TxnDescriber(inferred, lists=lists)
         self._lists = lists
-        self._known = polygraph_of(
-            inferred, inferred.graph, accesses, without=(PROCESS, REALTIME, RW), is_snapshot=False
+        self._polygraph = polygraph_of(
+            inferred,
+            inferred.graph,
+            accesses,
+            ignored_edges=(PROCESS, REALTIME, RW),
+            is_snapshot=False,
         )
-        self._after: list[list[int]] = [[] for _ in range(self._known.nodes)]
-        for src, dst in zip(self._known.src.tolist(), self._known.dst.tolist(), strict=True):
-            self._after[src].append(dst)
+        self._successors: list[list[int]] = [[] for _ in range(self._polygraph.nodes)]
+        for src, dst in zip(
+            self._polygraph.src.tolist(), self._polygraph.dst.tolist(), strict=True
+        ):
+            self._successors[src].append(dst)
         self._tries_left = _TRIES_MAX
         self.cases: tuple[Case, ...] = ()
 
@@ -107,82 +113,86 @@ class CaseSearch:
         otherwise one more for each guess that is reversed.
         """
         try:
-            refutation = self._refuted(())
+            refutation = self._refute(())
         except TimeoutError:
-            return Solution.TOO_LONG
+            return Solution.TIME_LIMIT
         if refutation is None:
             return Solution.ORDER
         self.cases = refutation.cases
         return Solution.NO_ORDER
 
-    def _refuted(self, fixed: tuple[Pair, ...]) -> _Refutation | None:
+    def _refute(self, fixed: tuple[Pair, ...]) -> _Refutation | None:
         """Return a proof that no order with the pairs ``fixed`` will do, or None if one does."""
         if not self._tries_left or self._budget.deadline():
             raise TimeoutError
         self._tries_left -= 1
         rank = self._ranks(fixed)
         if rank is None:
-            return _Refutation(self._circular(fixed), ())
-        case = self._forbidden(rank)
+            return _Refutation(self._cyclic_pairs(fixed), ())
+        case = self._forbidden_cycle(rank)
         if case is None:
             return None
         initial = self._accesses.txns - 1
-        guesses = [pair for pair in dict.fromkeys(case.guesses) if pair[0] != initial]
-        blamed = {pair for pair in guesses if pair in fixed}
+        assumptions = [pair for pair in dict.fromkeys(case.assumptions) if pair[0] != initial]
+        conflict_set = {pair for pair in assumptions if pair in fixed}
         cases: tuple[Case, ...] = ()
-        evident: set[Pair] = set()
-        for first, second in (pair for pair in guesses if pair not in fixed):
-            reverse = self._refuted((*fixed, (second, first)))
+        implied: set[Pair] = set()
+        for first, second in (pair for pair in assumptions if pair not in fixed):
+            reverse = self._refute((*fixed, (second, first)))
             # If the reversal is not to blame, the other reversals would fail in the same way.
-            if reverse is None or (second, first) not in reverse.blamed:
+            if reverse is None or (second, first) not in reverse.conflict_set:
                 return reverse
-            if len(reverse.blamed) == 1 and not reverse.cases:  # It contradicts what is known.
-                evident.add((first, second))
-            blamed |= reverse.blamed - {(second, first)}
+            if (
+                len(reverse.conflict_set) == 1 and not reverse.cases
+            ):  # It contradicts what is known.
+                implied.add((first, second))
+            conflict_set |= reverse.conflict_set - {(second, first)}
             cases += reverse.cases
-        case = Case(tuple(pair for pair in guesses if pair not in evident), case.cycle)
-        return _Refutation(frozenset(blamed), (case, *cases))
+        case = Case(tuple(pair for pair in assumptions if pair not in implied), case.cycle)
+        return _Refutation(frozenset(conflict_set), (case, *cases))
 
     def _ranks(self, fixed: Sequence[Pair]) -> Int64s | None:
         """Guess each node's place in the order of commits; return None if there is no order.
 
         Within what is known and ``fixed``, transactions commit in the order in which they ended.
         """
-        known = self._known
-        degree = np.bincount(known.dst, minlength=known.nodes).tolist()
-        after = list(self._after)
+        polygraph = self._polygraph
+        degree = np.bincount(polygraph.dst, minlength=polygraph.nodes).tolist()
+        successors = list(self._successors)
         for first, second in fixed:
-            after[first] = [*after[first], second]
+            successors[first] = [*successors[first], second]
             degree[second] += 1
-        priority = known.priority.tolist()
-        ready = [(priority[node], node) for node in range(known.nodes) if not degree[node]]
+        priority = polygraph.priority.tolist()
+        ready = [(priority[node], node) for node in range(polygraph.nodes) if not degree[node]]
         heapify(ready)
         order = []
         while ready:
             order.append(heappop(ready)[1])
-            for node in after[order[-1]]:
+            for node in successors[order[-1]]:
                 degree[node] -= 1
                 if not degree[node]:
                     heappush(ready, (priority[node], node))
-        return np.argsort(order) if len(order) == known.nodes else None
+        return np.argsort(order) if len(order) == polygraph.nodes else None
 
-    def _circular(self, fixed: Sequence[Pair]) -> frozenset[Pair]:
+    def _cyclic_pairs(self, fixed: Sequence[Pair]) -> frozenset[Pair]:
         """Return the pairs that lie on a cycle of ``fixed`` and the known order."""
         first, second = np.array(fixed, dtype=np.int32).reshape(-1, 2).T
-        known = self._known
-        _, part = components(known.nodes, np.append(known.src, first), np.append(known.dst, second))
-        return frozenset(pair for pair in fixed if part[pair[0]] == part[pair[1]])
+        polygraph = self._polygraph
+        _, component = strong_components(
+            polygraph.nodes, np.append(polygraph.src, first), np.append(polygraph.dst, second)
+        )
+        return frozenset(pair for pair in fixed if component[pair[0]] == component[pair[1]])
 
-    def _forbidden(self, rank: Int64s) -> Case | None:
+    def _forbidden_cycle(self, rank: Int64s) -> Case | None:
         """Return a cycle that the model forbids, if transactions commit in the order ``rank``."""
         accesses = self._accesses
         order = np.lexsort((rank[accesses.writer], accesses.key))
         if self._model in ("monotonic-atomic-view", "update-atomic"):
-            return next(self._missed_at_once(order, rank), None)
+            return next(self._missed_write_cases(order, rank), None)
         successor = np.full(len(order), -1, dtype=np.int32)
         successor[order[:-1]] = np.where(np.diff(accesses.key) == 0, accesses.writer[order[1:]], -1)
         # The writer and the readers of each version come before the writer of the next.
-        read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_from))
+        read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_offset))
         version = np.append(np.arange(len(order)), read)
         src = np.append(accesses.writer, accesses.reader)
         dst = successor[version]
@@ -198,19 +208,19 @@ class CaseSearch:
         )
         cycles = find_cycles(
             graph,
-            on_cycles(graph),
-            writing(self._inferred.columns),
+            cyclic_edge_mask(graph),
+            writer_mask(self._inferred.columns),
             known=(),
-            wanted=(),
+            requested=(),
             deadline=self._budget.deadline,
         )
         found = [each.steps for each in cycles.found if self._model in ruled_out_by([each.name])]
         if not found and self._model in ruled_out_by(cycles.undecided):
             raise TimeoutError
         cycle = min(found, key=len, default=None)
-        return None if cycle is None else Case(self._guesses(cycle, rank), cycle)
+        return None if cycle is None else Case(self._assumptions_of(cycle, rank), cycle)
 
-    def _missed_at_once(self, order: Int64s, rank: Int64s) -> Iterator[Case]:
+    def _missed_write_cases(self, order: Int64s, rank: Int64s) -> Iterator[Case]:
         """Yield a cycle for each read that missed the write of a transaction that it had to see.
 
         Under monotonic atomic view, a read must see the transactions that earlier reads saw. Under
@@ -221,19 +231,19 @@ class CaseSearch:
             rank: The place of each transaction in the order of commits.
         """
         accesses, columns = self._accesses, self._inferred.columns
-        places = list(
+        sort_keys = list(
             zip(accesses.key.tolist(), rank[accesses.writer[order]].tolist(), strict=True)
         )
         is_update = self._model == "update-atomic"
         for row in np.flatnonzero(columns.outcome == OK).tolist():
-            reads = [m for m in self._words.micro_of(row) if columns.f[m] == READ]
+            reads = [m for m in self._describer.micro_ops(row) if columns.f[m] == READ]
             sources = [(self._source(m, row), int(columns.key[m])) for m in reads]
             written = self._keys_written(row) if is_update else set()
-            for at, (source, key) in enumerate(sources):
-                if source is None or not self._inferred.external[reads[at]]:
+            for i, (source, key) in enumerate(sources):
+                if source is None or not self._inferred.external[reads[i]]:
                     continue
-                seen = dict(sources if is_update else sources[:at])
-                begin, end = (bisect(places, (key, rank[each])) for each in (source, row))
+                seen = dict(sources if is_update else sources[:i])
+                begin, end = (bisect(sort_keys, (key, rank[each])) for each in (source, row))
                 for missed in accesses.writer[order[begin:end]].tolist():
                     miss = Step(src=row, dst=missed, kind=RW, key=key)
                     if missed in seen:
@@ -249,7 +259,7 @@ class CaseSearch:
         The initial state counts as a transaction, numbered as in ``Accesses``.
         """
         writes = self._inferred.writes
-        for version in reversed(self._words.seen_by(m)):
+        for version in reversed(self._describer.versions_read(m)):
             if writes.repeated[version] or writes.writer[version] < 0:
                 return None
             if (writer := int(writes.txn_of[writes.writer[version]])) != row:
@@ -260,10 +270,10 @@ class CaseSearch:
 
     def _keys_written(self, row: int) -> set[int]:
         accesses = self._accesses
-        own = accesses.write[accesses.write_from[row] : accesses.write_from[row + 1]]
+        own = accesses.write[accesses.write_offset[row] : accesses.write_offset[row + 1]]
         return set(accesses.key[own].tolist())
 
-    def _guesses(self, cycle: Sequence[Step], rank: Int64s) -> tuple[Pair, ...]:
+    def _assumptions_of(self, cycle: Sequence[Step], rank: Int64s) -> tuple[Pair, ...]:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
         accesses = self._accesses
         pairs: list[Pair] = []
@@ -275,7 +285,7 @@ class CaseSearch:
                 continue
             first = step.src
             if step.kind == RW:
-                read = accesses.read[slice(*accesses.read_from[step.src : step.src + 2])]
+                read = accesses.read[slice(*accesses.read_offset[step.src : step.src + 2])]
                 sources = accesses.writer[read[accesses.key[read] == step.key]].tolist()
                 first = min(sources, key=rank.__getitem__, default=step.dst)
             run = step if step.kind != WR and rank[first] < rank[step.dst] else None

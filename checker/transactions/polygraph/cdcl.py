@@ -14,23 +14,23 @@ from typing import TypeAlias
 Clause: TypeAlias = list[int]
 
 
-class Clauses:
+class CdclSolver:
     """The literals that are guessed or implied at present, and the clauses learned so far.
 
     The *level* of a literal is the number of guesses that were in force when it came to hold.
 
     Attributes:
-        holds: True for each literal that is guessed or implied.
+        is_true: True for each literal that is guessed or implied.
         conflicts: The number of conflicts so far.
         size: The number of literals, plus the total length of the clauses.
     """
 
     def __init__(self) -> None:
-        self.holds: list[bool] = []
+        self.is_true: list[bool] = []
         self.conflicts = 0
         self.size = 0
         self._trail: list[int] = []
-        self._guessed_at: list[int] = []
+        self._level_starts: list[int] = []
         self._propagated = 0
         self._level: dict[int, int] = {}
         self._reason: dict[int, Clause] = {}
@@ -39,27 +39,29 @@ class Clauses:
 
     def new_literal(self) -> int:
         """Return a literal for a new statement."""
-        self.holds += [False, False]
+        self.is_true += [False, False]
         self._watched += [[], []]
         self.size += 2
-        return len(self.holds) - 2
+        return len(self.is_true) - 2
 
-    def guess(self, literal: int) -> None:
+    def decide(self, literal: int) -> None:
         """Assume a literal, of which neither itself nor its negation holds yet."""
-        self._guessed_at.append(len(self._trail))
+        self._level_starts.append(len(self._trail))
         self._assign(literal, [])
 
-    def propagate(self, impose: Callable[[int], list[int]]) -> Clause:
+    def propagate(self, assert_literal: Callable[[int], list[int]]) -> Clause:
         """Find the consequences of what holds; return a clause that they violate, or else ``[]``.
 
         Args:
-            impose: Is told each literal that comes to hold. It returns ``[]``, or else literals
+            assert_literal: Is told each literal that comes to hold. It returns ``[]``, or else literals
                 that hold and cannot all be true, the given one among them.
         """
         while self._propagated < len(self._trail):
             literal = self._trail[self._propagated]
             self._propagated += 1
-            if conflict := [each ^ 1 for each in impose(literal)] or self._falsify(literal ^ 1):
+            if conflict := [
+                each ^ 1 for each in assert_literal(literal)
+            ] or self._propagate_watches(literal ^ 1):
                 return conflict
         return []
 
@@ -69,14 +71,14 @@ class Clauses:
         Return False if the conflict rests on no guess, so that there is no solution.
         """
         self.conflicts += 1
-        if not self._guessed_at:
+        if not self._level_starts:
             return False
-        clause = self._lesson(conflict)
+        clause = self._analyze_conflict(conflict)
         level = self._level[clause[1] ^ 1] if len(clause) > 1 else 0
-        self._propagated = self._guessed_at[level]
+        self._propagated = self._level_starts[level]
         for literal in self._trail[self._propagated :]:
-            self.holds[literal] = False
-        del self._trail[self._propagated :], self._guessed_at[level:]
+            self.is_true[literal] = False
+        del self._trail[self._propagated :], self._level_starts[level:]
         for literal in clause[:2]:
             self._watched[literal].append(clause)
         self.size += len(clause)
@@ -84,32 +86,32 @@ class Clauses:
         return True
 
     def _assign(self, literal: int, reason: Clause) -> None:
-        self.holds[literal] = True
-        self._level[literal] = len(self._guessed_at)
+        self.is_true[literal] = True
+        self._level[literal] = len(self._level_starts)
         self._reason[literal] = reason
         self._trail.append(literal)
 
-    def _falsify(self, literal: int) -> Clause:
+    def _propagate_watches(self, literal: int) -> Clause:
         """Visit the clauses that a false literal watches; return a violated one, or else ``[]``."""
-        holds = self.holds
+        is_true = self.is_true
         clauses = self._watched[literal]
         self._watched[literal] = []
         conflict: Clause = []
         for clause in clauses:
             if clause[0] == literal:
                 clause[0], clause[1] = clause[1], literal
-            if not conflict and not holds[clause[0]]:
-                free = next((at for at in range(2, len(clause)) if not holds[clause[at] ^ 1]), 0)
+            if not conflict and not is_true[clause[0]]:
+                free = next((i for i in range(2, len(clause)) if not is_true[clause[i] ^ 1]), 0)
                 if free:
                     clause[1], clause[free] = clause[free], literal
-                elif holds[clause[0] ^ 1]:
+                elif is_true[clause[0] ^ 1]:
                     conflict = clause
                 else:
                     self._assign(clause[0], clause)
             self._watched[clause[1]].append(clause)
         return conflict
 
-    def _lesson(self, conflict: Clause) -> Clause:
+    def _analyze_conflict(self, conflict: Clause) -> Clause:
         """Replace literals by their reasons until only one is of the latest level.
 
         That one (the *first unique implication point*) comes first, the others by falling level.
@@ -121,7 +123,7 @@ class Clauses:
         while True:
             for cause in causes:
                 if level := self._level[cause]:
-                    (latest if level == len(self._guessed_at) else earlier).add(cause)
+                    (latest if level == len(self._level_starts) else earlier).add(cause)
             last = next(each for each in backwards if each in latest)
             latest.remove(last)
             if not latest:

@@ -13,8 +13,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
-from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency, components
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency, strong_components
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
@@ -22,18 +22,18 @@ BIT: Final = 1 << np.arange(64, dtype=np.uint64)
 
 _PAIR_BYTES: Final = 40
 """The bytes of memory that deduction needs for each pair of writes to one key."""
-_ROOM: Final = 1024
+_SPARE_EDGES: Final = 1024
 """The buffer for deduced edges holds one per undecided pair of writes, plus this many."""
-_INSTANTS: Final = 2**30
+_TIME_SCALE: Final = 2**30
 """Estimated times are whole numbers up to this one."""
 
 
 def bytes_to_deduce(polygraph: Polygraph) -> int:
     """Return roughly how much memory ``deduce`` needs."""
     accesses = polygraph.accesses
-    writes = np.bincount(accesses.key[~accesses.placed])
+    writes = np.bincount(accesses.key[~accesses.has_position])
     pairs = int(np.sum(writes * (writes - 1))) // 2
-    return pairs * _PAIR_BYTES + polygraph.nodes * polygraph.moments // 8
+    return pairs * _PAIR_BYTES + polygraph.nodes * polygraph.events // 8
 
 
 def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
@@ -49,8 +49,8 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
 
     Cost: O(n^2) bits of memory for n transactions.
     """
-    paths = _Paths(polygraph)
-    while paths.grow() and not paths.is_contradictory and not deadline():
+    paths = _Reachability(polygraph)
+    while paths.prune() and not paths.is_contradictory and not deadline():
         pass
     if paths.is_contradictory:
         return None
@@ -58,19 +58,19 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     by_process = np.argsort(polygraph.process, kind="stable")
     same = np.diff(polygraph.process[by_process]) == 0
     paths.add(polygraph.commit[by_process[:-1][same]], polygraph.begin[by_process[1:][same]])
-    while not deadline() and paths.grow():
+    while not deadline() and paths.prune():
         pass
-    return replace(polygraph, src=src, dst=dst, priority=paths.times())
+    return replace(polygraph, src=src, dst=dst, priority=paths.estimate_times())
 
 
-def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s | None:
+def topological_order(nodes: int, out: Adjacency, dst: Int32s, jit: Any) -> Int64s | None:
     """Return the nodes in topological order, or None if there is a cycle."""
     degree, sequence = (np.zeros(nodes, dtype=np.int64) for _ in range(2))
-    placed = run.sort(out.start, out.order, dst, degree, sequence)
+    placed = jit.topological_sort(out.start, out.order, dst, degree, sequence)
     return sequence if placed == nodes else None
 
 
-class _Paths:
+class _Reachability:
     """A graph without cycles, which nodes reach which, and the pairs of writes that are undecided.
 
     Attributes:
@@ -80,10 +80,12 @@ class _Paths:
 
     def __init__(self, polygraph: Polygraph) -> None:
         self._polygraph = polygraph
-        self._first, self._second = _pairs(polygraph.accesses)
-        self._run = engine(8 * len(self._first) + len(polygraph.src) * polygraph.moments // 64)
+        self._first, self._second = _unordered_write_pairs(polygraph.accesses)
+        self._jit = jit_functions(
+            8 * len(self._first) + len(polygraph.src) * polygraph.events // 64
+        )
         self._reach: NDArray[np.uint64] = np.empty(
-            (polygraph.nodes, (polygraph.moments + 63) // 64), dtype=np.uint64
+            (polygraph.nodes, (polygraph.events + 63) // 64), dtype=np.uint64
         )
         self.src = polygraph.src[:0]
         self.dst = polygraph.dst[:0]
@@ -94,27 +96,27 @@ class _Paths:
         """Add those of the edges that would lie on no cycle."""
         nodes = self._polygraph.nodes
         all_src, all_dst = np.append(self.src, src), np.append(self.dst, dst)
-        out = adjacency(nodes, all_src, self._run)
-        sequence = sorted_forward(nodes, out, all_dst, self._run)
+        out = adjacency(nodes, all_src, self._jit)
+        sequence = topological_order(nodes, out, all_dst, self._jit)
         if sequence is None:
             self.is_contradictory = True
-            _, component = components(nodes, all_src, all_dst)
-            harmless = component[src] != component[dst]
-            self.add(src[harmless], dst[harmless])
+            _, component = strong_components(nodes, all_src, all_dst)
+            acyclic = component[src] != component[dst]
+            self.add(src[acyclic], dst[acyclic])
             return
         self.src, self.dst = all_src, all_dst
         self._reach[:] = 0
-        self._run.close(out.start, out.order, all_dst, sequence, 0, BIT, self._reach)
+        self._jit.fill_reachability(out.start, out.order, all_dst, sequence, 0, BIT, self._reach)
 
-    def grow(self) -> bool:
+    def prune(self) -> bool:
         """Order each pair of writes that has only one possible order; return whether any did."""
         graph, accesses = self._polygraph, self._polygraph.accesses
-        src, dst = np.empty((2, len(self._first) + _ROOM), dtype=np.int32)
-        pairs, edges, impossible = self._run.prune(
+        src, dst = np.empty((2, len(self._first) + _SPARE_EDGES), dtype=np.int32)
+        pairs, edges, impossible = self._jit.prune(
             self._first,
             self._second,
             accesses.writer,
-            accesses.reader_from,
+            accesses.reader_offset,
             accesses.reader,
             graph.begin,
             graph.commit,
@@ -129,29 +131,29 @@ class _Paths:
             self.add(src[:edges], dst[:edges])
         return bool(edges)
 
-    def times(self) -> Int64s:
+    def estimate_times(self) -> Int64s:
         """Estimate the time of each node: of the moments ordered with it, the share before it."""
-        moments = self._polygraph.moments
-        before, after = np.ones((2, moments), dtype=np.int64)
-        for u in range(moments):
-            reached = np.unpackbits(self._reach[u].view(np.uint8), count=moments, bitorder="little")
+        events = self._polygraph.events
+        before, after = np.ones((2, events), dtype=np.int64)
+        for u in range(events):
+            reached = np.unpackbits(self._reach[u].view(np.uint8), count=events, bitorder="little")
             before += reached
             after[u] += np.count_nonzero(reached)
         times = np.zeros(self._polygraph.nodes, dtype=np.int64)
-        times[:moments] = _INSTANTS * before // (before + after)
+        times[:events] = _TIME_SCALE * before // (before + after)
         return times
 
 
-def _pairs(accesses: Accesses) -> tuple[Int32s, Int32s]:
-    """Return all pairs of writes to the same key that are not ``placed``, as two parallel arrays.
+def _unordered_write_pairs(accesses: Accesses) -> tuple[Int32s, Int32s]:
+    """Return all pairs of writes to the same key that are not ``has_position``, as two parallel arrays.
 
     If the writes 4, 5 and 6 share a key, the result is ``[4, 4, 5], [5, 6, 6]``.
     """
-    entries = np.flatnonzero(~accesses.placed)
+    entries = np.flatnonzero(~accesses.has_position)
     key = accesses.key[entries]
-    place = np.arange(len(entries))
-    later = np.searchsorted(key, key, side="right") - place - 1
-    first = np.repeat(place, later)
+    position = np.arange(len(entries))
+    later = np.searchsorted(key, key, side="right") - position - 1
+    first = np.repeat(position, later)
     begins: Any = np.cumsum(later) - later
     second = np.arange(len(first)) - np.repeat(begins, later) + first + 1
     return entries[first].astype(np.int32), entries[second].astype(np.int32)

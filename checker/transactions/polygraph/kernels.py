@@ -9,7 +9,7 @@ are the same node, except under snapshot isolation. All other nodes are *auxilia
 share them, which saves edges.
 
 Writes (*entries* in the code) are sorted by key. ``writer[i]`` is the transaction that made write
-i, and ``reader[reader_from[i] : reader_from[i + 1]]`` are the others that read it. The conventions
+i, and ``reader[reader_offset[i] : reader_offset[i + 1]]`` are the others that read it. The conventions
 of ``checker.transactions.kernels`` apply.
 """
 
@@ -19,17 +19,19 @@ from typing import Any, Final
 
 Array = Any
 
-NOTHING: Final = 0
-WRITES: Final = 1
-ALL: Final = 2
+ORDER_NOTHING: Final = 0
+ORDER_WRITES: Final = 1
+ORDER_ALL: Final = 2
 """A value for the argument ``ordered`` of ``deduce``: all transactions must fit one order.
 
-With ``WRITES``, only the writes must fit one order. With ``NOTHING``, no common order is needed.
+With ``ORDER_WRITES``, only the writes must fit one order. With ``ORDER_NOTHING``, no common order is needed.
 """
 
 
-def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array) -> int:
-    """Write the nodes into ``sequence`` so that edges lead forward (topological order).
+def topological_sort(
+    start: Array, order: Array, dst: Array, degree: Array, topo_order: Array
+) -> int:
+    """Write the nodes into ``topo_order`` so that edges lead forward (topological order).
 
     Return how many could be placed: all, unless there is a cycle.
     """
@@ -39,26 +41,26 @@ def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array)
     placed = 0
     for u in range(nodes):
         if degree[u] == 0:
-            sequence[placed] = u
+            topo_order[placed] = u
             placed += 1
     done = 0
     while done < placed:
-        u = sequence[done]
+        u = topo_order[done]
         done += 1
         for at in range(start[u], start[u + 1]):
             v = dst[order[at]]
             degree[v] -= 1
             if degree[v] == 0:
-                sequence[placed] = v
+                topo_order[placed] = v
                 placed += 1
     return placed
 
 
-def close(
+def fill_reachability(
     start: Array,
     order: Array,
     dst: Array,
-    sequence: Array,
+    topo_order: Array,
     first: int,
     bit: Array,
     reach: Array,
@@ -67,12 +69,12 @@ def close(
 
     Args:
         start, order, dst: The successors of u are ``dst[order[start[u] : start[u + 1]]]``.
-        sequence: All nodes, in topological order.
+        topo_order: All nodes, in topological order.
         bit: ``bit[i]`` is ``1 << i``, as an unsigned 64-bit number.
     """
     width = reach.shape[1]
-    for at in range(len(sequence) - 1, -1, -1):
-        u = sequence[at]
+    for at in range(len(topo_order) - 1, -1, -1):
+        u = topo_order[at]
         for edge in range(start[u], start[u + 1]):
             v = dst[order[edge]]
             for word in range(width):
@@ -85,7 +87,7 @@ def prune(
     first: Array,
     second: Array,
     writer: Array,
-    reader_from: Array,
+    reader_offset: Array,
     reader: Array,
     begin: Array,
     commit: Array,
@@ -103,36 +105,36 @@ def prune(
     Return how many pairs stay undecided (they are moved to the front), the number of new edges, and
     for how many pairs neither order is possible.
     """
-    kept = edges = hopeless = 0
+    kept = edges = conflicts = 0
     for p in range(len(first)):
         impossible = 0
-        room = 2
-        for turn in range(2):
-            a = first[p] if turn == 0 else second[p]
-            b = second[p] if turn == 0 else first[p]
+        edges_needed = 2
+        for flip in range(2):
+            a = first[p] if flip == 0 else second[p]
+            b = second[p] if flip == 0 else first[p]
             x = commit[writer[a]]
             y = begin[writer[b]]
-            room += reader_from[a + 1] - reader_from[a]
+            edges_needed += reader_offset[a + 1] - reader_offset[a]
             if reach[y, x >> 6] & bit[x & 63]:
-                impossible |= 1 << turn
+                impossible |= 1 << flip
                 continue
             y = commit[writer[b]]
-            for at in range(reader_from[a], reader_from[a + 1]):
+            for at in range(reader_offset[a], reader_offset[a + 1]):
                 x = begin[reader[at]]
                 if reader[at] != writer[b] and reach[y, x >> 6] & bit[x & 63]:
-                    impossible |= 1 << turn
+                    impossible |= 1 << flip
                     break
         if impossible == 3:
-            hopeless += 1
+            conflicts += 1
             continue
-        if impossible == 0 or edges + room > len(src):
+        if impossible == 0 or edges + edges_needed > len(src):
             first[kept], second[kept] = first[p], second[p]
             kept += 1
             continue
         a = second[p] if impossible == 1 else first[p]
         b = first[p] if impossible == 1 else second[p]
-        for at in range(reader_from[a] - 1, reader_from[a + 1]):
-            if at < reader_from[a]:
+        for at in range(reader_offset[a] - 1, reader_offset[a + 1]):
+            if at < reader_offset[a]:
                 x = commit[writer[a]]
                 y = begin[writer[b]]
             elif reader[at] == writer[b]:
@@ -143,10 +145,10 @@ def prune(
             if not reach[x, y >> 6] & bit[y & 63]:
                 src[edges], dst[edges] = x, y
                 edges += 1
-    return kept, edges, hopeless
+    return kept, edges, conflicts
 
 
-def complete(order: Array) -> bool:
+def transitive_closure(order: Array) -> bool:
     """Replace the adjacency matrix ``order`` by its transitive closure, in place.
 
     Return whether the result is acyclic: no node comes before itself.
@@ -168,12 +170,12 @@ def deduce(
     entries: Array,
     key: Array,
     writer: Array,
-    reader_from: Array,
+    reader_offset: Array,
     reader: Array,
-    place: Array,
-    moments: int,
+    position: Array,
+    events: int,
     ordered: int,
-    known: Array,
+    visible: Array,
     order: Array,
 ) -> int:
     """Deduce the order of pairs of writes, and add the resulting edges to the matrix ``order``.
@@ -183,11 +185,11 @@ def deduce(
 
     Args:
         entries: The writes to consider, as ascending indices into ``key`` and ``writer``.
-        place: The index of each transaction's first row in ``order``, or -1 if it is left out.
-        moments: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
-        ordered: Says what the consistency model requires to be in one total order: ``ALL``
-            transactions, only the ``WRITES``, or ``NOTHING``.
-        known: ``known[u, v]`` is 1 if v must see u's writes; for ``ALL``, this is ``order`` itself.
+        position: The index of each transaction's first row in ``order``, or -1 if it is left out.
+        events: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
+        ordered: Says what the consistency model requires to be in one total order: ``ORDER_ALL``
+            transactions, only the ``ORDER_WRITES``, or ``ORDER_NOTHING``.
+        visible: ``visible[u, v]`` is 1 if v must see u's writes; for ``ORDER_ALL``, this is ``order`` itself.
         order: ``order[u, v]`` is 1 if u comes before v.
     """
     added = 0
@@ -196,30 +198,30 @@ def deduce(
             if key[entries[j]] != key[entries[i]]:
                 break
             impossible, follows = 0, False
-            for turn in range(2):
-                a, b = (entries[i], entries[j]) if turn == 0 else (entries[j], entries[i])
-                y = place[writer[b]]
-                if order[y, place[writer[a]] + moments - 1]:
-                    impossible |= 1 << turn
+            for flip in range(2):
+                a, b = (entries[i], entries[j]) if flip == 0 else (entries[j], entries[i])
+                y = position[writer[b]]
+                if order[y, position[writer[a]] + events - 1]:
+                    impossible |= 1 << flip
                     follows = True
                     continue
-                for at in range(reader_from[a], reader_from[a + 1]):
-                    r = place[reader[at]]
-                    if r >= 0 and r != y and known[y + moments - 1, r]:
-                        impossible |= 1 << turn
+                for at in range(reader_offset[a], reader_offset[a + 1]):
+                    r = position[reader[at]]
+                    if r >= 0 and r != y and visible[y + events - 1, r]:
+                        impossible |= 1 << flip
                         break
-            if impossible == 3 and (ordered != NOTHING or follows):
+            if impossible == 3 and (ordered != ORDER_NOTHING or follows):
                 return -1
-            if impossible == 0 or ordered == NOTHING:
+            if impossible == 0 or ordered == ORDER_NOTHING:
                 continue
             a, b = (entries[i], entries[j]) if impossible == 2 else (entries[j], entries[i])
-            x = place[writer[a]] + moments - 1
-            y = place[writer[b]]
+            x = position[writer[a]] + events - 1
+            y = position[writer[b]]
             added += not order[x, y]
             order[x, y] = 1
-            for at in range(reader_from[a], reader_from[a + 1] if ordered == ALL else 0):
-                r = place[reader[at]]
-                if r >= 0 and r != y and not order[r, y + moments - 1]:
-                    order[r, y + moments - 1] = 1
+            for at in range(reader_offset[a], reader_offset[a + 1] if ordered == ORDER_ALL else 0):
+                r = position[reader[at]]
+                if r >= 0 and r != y and not order[r, y + events - 1]:
+                    order[r, y + events - 1] = 1
                     added += 1
     return added

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from hearsay.checker.transactions.cycles.graph import Bools, Graph, is_of_kinds
-from hearsay.checker.transactions.inference.base import Inferred, distinct, stable_order
-from hearsay.checker.transactions.kernels import ON, RW, WR
+from hearsay.checker.transactions.inference.base import Inferred, distinct, stable_argsort
+from hearsay.checker.transactions.kernels import AUXILIARY, RW, WR
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE
@@ -30,24 +30,24 @@ class Accesses:
         txns: Number of transactions, including the extra one.
         writer: The transaction that made each write.
         key: The key of each write.
-        placed: True for each append that a read saw, so that its position in the list is known.
+        has_position: True for each append that a read saw, so that its position in the list is known.
             Appends that nobody saw come later in the list.
-        reader_from, reader: The other transactions that read write w are ``reader[reader_from[w] :
-            reader_from[w + 1]]``.
-        write_from, write: The writes of transaction t are ``write[write_from[t] : write_from[t +
+        reader_offset, reader: The other transactions that read write w are ``reader[reader_offset[w] :
+            reader_offset[w + 1]]``.
+        write_offset, write: The writes of transaction t are ``write[write_offset[t] : write_offset[t +
             1]]``, ascending.
-        read_from, read: Likewise, the writes of others that transaction t read.
+        read_offset, read: Likewise, the writes of others that transaction t read.
     """
 
     txns: int
     writer: Int32s
     key: Int32s
-    placed: Bools
-    reader_from: Int64s
+    has_position: Bools
+    reader_offset: Int64s
     reader: Int32s
-    write_from: Int64s
+    write_offset: Int64s
     write: Int64s
-    read_from: Int64s
+    read_offset: Int64s
     read: Int64s
 
 
@@ -59,7 +59,7 @@ class Polygraph:
 
     Attributes:
         nodes: Number of moments and auxiliary nodes.
-        moments: Number of moments; these are the first nodes.
+        events: Number of moments; these are the first nodes.
         begin, commit: The nodes at which each transaction starts and commits. They are one and the
             same node, except under snapshot isolation.
         src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
@@ -70,7 +70,7 @@ class Polygraph:
 
     accesses: Accesses
     nodes: int
-    moments: int
+    events: int
     begin: Int32s
     commit: Int32s
     src: Int32s
@@ -89,62 +89,64 @@ def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
     columns, writes = inferred.columns, inferred.writes
     txns, versions, keys = len(columns.index), len(columns.values), len(columns.keys)
     final = (columns.f == WRITE) & (writes.final == 1) & (inferred.committed[writes.txn_of] == 1)
-    made = np.flatnonzero(final)
+    written = np.flatnonzero(final)
     # Slots number the versions first, then each key's state before all writes.
-    slots = np.concatenate([columns.argument[made], versions + np.arange(keys)])
-    key = np.concatenate([columns.key[made], np.arange(keys, dtype=np.int32)])
-    writer = np.concatenate([writes.txn_of[made], np.full(keys, txns, dtype=np.int32)])
-    by_key = stable_order(key)
+    slots = np.concatenate([columns.argument[written], versions + np.arange(keys)])
+    key = np.concatenate([columns.key[written], np.arange(keys, dtype=np.int32)])
+    writer = np.concatenate([writes.txn_of[written], np.full(keys, txns, dtype=np.int32)])
+    by_key = stable_argsort(key)
     slots, key, writer = slots[by_key], key[by_key], writer[by_key]
     entry = np.full(versions + keys, -1, dtype=np.int64)
     entry[slots] = np.arange(len(slots))
     entry[np.flatnonzero(writes.repeated)] = -1
-    reads = answered_outside(inferred)
+    reads = external_reads(inferred)
     empty = columns.seen_offset[reads + 1] == columns.seen_offset[reads]
     last = np.append(columns.seen, 0)[columns.seen_offset[reads + 1] - 1]
     found = entry[np.where(empty, versions + columns.key[reads], last)]
     reader = writes.txn_of[reads]
-    foreign = (found >= 0) & (writer[found] != reader)
-    found, reader = np.divmod(distinct(found[foreign] * (txns + 1) + reader[foreign]), txns + 1)
-    by_reader, by_writer = map(stable_order, (reader, writer))
-    placed = np.append(inferred.position, np.zeros(keys, dtype=np.int32))[slots] >= 0
+    from_other_txn = (found >= 0) & (writer[found] != reader)
+    found, reader = np.divmod(
+        distinct(found[from_other_txn] * (txns + 1) + reader[from_other_txn]), txns + 1
+    )
+    by_reader, by_writer = map(stable_argsort, (reader, writer))
+    has_position = np.append(inferred.position, np.zeros(keys, dtype=np.int32))[slots] >= 0
     return Accesses(
         txns=txns + 1,
         writer=writer,
         key=key,
-        placed=placed & lists,
-        reader_from=_starts(found, len(slots)),
+        has_position=has_position & lists,
+        reader_offset=_offsets(found, len(slots)),
         reader=reader.astype(np.int32),
-        write_from=_starts(writer, txns + 1),
+        write_offset=_offsets(writer, txns + 1),
         write=by_writer,
-        read_from=_starts(reader, txns + 1),
+        read_offset=_offsets(reader, txns + 1),
         read=found[by_reader],
     )
 
 
-def are_chains(accesses: Accesses) -> bool:
+def are_writes_ordered(accesses: Accesses) -> bool:
     """Return whether reads reveal the complete order of the writes to every key.
 
     They do if a key's writers form a chain: B read A's value before it wrote, C read B's, and so
     on.
     """
     keys = int(accesses.key.max(initial=0)) + 1
-    beginning = accesses.writer == accesses.txns - 1
-    made = accesses.writer.astype(np.int64) * keys + accesses.key
-    source = np.repeat(np.arange(len(made)), np.diff(accesses.reader_from))
+    initial = accesses.writer == accesses.txns - 1
+    written = accesses.writer.astype(np.int64) * keys + accesses.key
+    source = np.repeat(np.arange(len(written)), np.diff(accesses.reader_offset))
     wanted = accesses.reader.astype(np.int64) * keys + accesses.key[source]
-    follows = np.isin(made, wanted)
-    first = np.bincount(accesses.key[~beginning & ~follows], minlength=keys)
+    follows = np.isin(written, wanted)
+    first = np.bincount(accesses.key[~initial & ~follows], minlength=keys)
     if (first > 1).any():
         return False
-    replaced = source[np.isin(wanted, made)]
+    replaced = source[np.isin(wanted, written)]
     if len(distinct(replaced)) < len(replaced):
         return False
-    first += np.bincount(accesses.key[replaced[beginning[replaced]]], minlength=keys)
+    first += np.bincount(accesses.key[replaced[initial[replaced]]], minlength=keys)
     return bool((first <= 1).all())
 
 
-def answered_outside(inferred: Inferred) -> Int64s:
+def external_reads(inferred: Inferred) -> Int64s:
     """Return the indices of the answered reads whose transaction had not yet written the key."""
     columns = inferred.columns
     answered = columns.outcome[inferred.writes.txn_of] == OK
@@ -152,7 +154,7 @@ def answered_outside(inferred: Inferred) -> Int64s:
     return reads
 
 
-def _starts(numbers: Int32s | Int64s, size: int) -> Int64s:
+def _offsets(numbers: Int32s | Int64s, size: int) -> Int64s:
     counts = np.bincount(numbers, minlength=size)
     return np.concatenate([[0], np.cumsum(counts)]).astype(np.int64)
 
@@ -162,7 +164,7 @@ def polygraph_of(
     graph: Graph,
     accesses: Accesses,
     *,
-    without: tuple[int, ...],
+    ignored_edges: tuple[int, ...],
     is_snapshot: bool,
 ) -> Polygraph:
     """Build the polygraph of a history, for ``solve`` or a visibility check to work on.
@@ -171,39 +173,39 @@ def polygraph_of(
         inferred: The history.
         graph: Its dependencies, with process and realtime edges.
         accesses: The reads and writes of its transactions.
-        without: The kinds of edges to ignore.
+        ignored_edges: The kinds of edges to ignore.
         is_snapshot: True if a transaction may read at one moment and write at another.
     """
-    counts = ~is_of_kinds(graph.kind, without)
+    kept = ~is_of_kinds(graph.kind, ignored_edges)
     # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.
     continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
-    continued[graph.key[counts & (graph.kind != ON) & (graph.dst >= graph.txns)]] = True
-    counts &= (graph.kind != ON) | continued[graph.key]
-    nodes, moments = graph.nodes + 1, graph.txns + 1
-    node = np.arange(moments, dtype=np.int32)
-    txns, beginning = node[:-1], node[-1]
+    continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txns)]] = True
+    kept &= (graph.kind != AUXILIARY) | continued[graph.key]
+    nodes, events = graph.nodes + 1, graph.txns + 1
+    node = np.arange(events, dtype=np.int32)
+    txns, initial = node[:-1], node[-1]
     # The initial state's node goes right after the transactions, so auxiliary nodes move up by one.
-    src, dst = (ends[counts] + (ends[counts] >= beginning) for ends in (graph.src, graph.dst))
+    src, dst = (ends[kept] + (ends[kept] >= initial) for ends in (graph.src, graph.dst))
     columns = inferred.columns
     ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)
     priority = np.zeros(nodes, dtype=np.int64)
     priority[np.argsort(ended, kind="stable")] = txns + 1
-    known = Polygraph(
+    polygraph = Polygraph(
         accesses=accesses,
         nodes=nodes,
-        moments=moments,
+        events=events,
         begin=node,
         commit=node,
-        src=np.append(src, np.full(graph.txns, beginning, dtype=np.int32)),
+        src=np.append(src, np.full(graph.txns, initial, dtype=np.int32)),
         dst=np.append(dst, txns),
         priority=priority,
         process=columns.process,
     )
-    kind = np.append(graph.kind[counts], np.full(graph.txns, WR, dtype=np.uint8))
-    return _split(known, kind) if is_snapshot else known
+    kind = np.append(graph.kind[kept], np.full(graph.txns, WR, dtype=np.uint8))
+    return _split_start_commit(polygraph, kind) if is_snapshot else polygraph
 
 
-def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
+def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
     """Split each graph node u into a start ``2 u``, where it reads, and a commit ``2 u + 1``.
 
     An rw edge says that the reader read before the writer committed. Any other dependency says that
@@ -211,17 +213,17 @@ def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
     bundle edges between transactions, can lie on either sort of dependency, so they are split in
     two as well.
     """
-    on = kind == ON
-    source = 2 * known.src + (kind != RW)
-    target = 2 * known.dst + (kind == RW)
-    source[on], target[on] = 2 * known.src[on], 2 * known.dst[on]
+    is_aux = kind == AUXILIARY
+    source = 2 * polygraph.src + (kind != RW)
+    target = 2 * polygraph.dst + (kind == RW)
+    source[is_aux], target[is_aux] = 2 * polygraph.src[is_aux], 2 * polygraph.dst[is_aux]
     return replace(
-        known,
-        nodes=2 * known.nodes,
-        moments=2 * known.moments,
-        begin=2 * known.begin,
-        commit=2 * known.commit + 1,
-        src=np.concatenate([source, source[on] + 1, 2 * known.begin]).astype(np.int32),
-        dst=np.concatenate([target, target[on] + 1, 2 * known.begin + 1]).astype(np.int32),
-        priority=np.repeat(known.priority, 2),
+        polygraph,
+        nodes=2 * polygraph.nodes,
+        events=2 * polygraph.events,
+        begin=2 * polygraph.begin,
+        commit=2 * polygraph.commit + 1,
+        src=np.concatenate([source, source[is_aux] + 1, 2 * polygraph.begin]).astype(np.int32),
+        dst=np.concatenate([target, target[is_aux] + 1, 2 * polygraph.begin + 1]).astype(np.int32),
+        priority=np.repeat(polygraph.priority, 2),
     )

@@ -7,52 +7,56 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Deadline, never
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.base import Deadline, no_deadline
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME
-from hearsay.checker.transactions.polygraph.decide import Demand
-from hearsay.checker.transactions.polygraph.kernels import ALL, NOTHING, WRITES
+from hearsay.checker.transactions.polygraph.decide import OrderSpec
+from hearsay.checker.transactions.polygraph.kernels import ORDER_ALL, ORDER_NOTHING, ORDER_WRITES
 from hearsay.checker.transactions.polygraph.problem import accesses_of
 from hearsay.histories.txn_columns import OK
 
 TXNS_MAX: Final = 5_000
 """The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
 
-_WIDTHS: Final = (32, 64, 128, 256, 512)
+_WINDOW_SIZES: Final = (32, 64, 128, 256, 512)
 """The window sizes, in consecutive transactions, in which a violation is looked for, in turn."""
 
-_ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NOTHING}
+_ORDER_SCOPE: Final[Mapping[str, int]] = {
+    "serial": ORDER_ALL,
+    "snapshot": ORDER_ALL,
+    "past": ORDER_NOTHING,
+}
 
 
 class TransactionRefuter:
-    """Proves, without backtracking, that transactions on registers cannot satisfy a ``Demand``.
+    """Proves, without backtracking, that transactions on registers cannot satisfy a ``OrderSpec``.
 
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
-    that may decide other pairs. ``explain.Reasons`` puts the same reasoning into words.
+    that may decide other pairs. ``explain.ProofBuilder`` puts the same reasoning into words.
 
     This class serves to find a small counterexample, so it is asked about hundreds of subsets of
     the transactions. To be fast, it reuses the dependencies of the whole history.
     """
 
-    def __init__(self, inferred: Inferred, demand: Demand) -> None:
+    def __init__(self, inferred: Inferred, spec: OrderSpec) -> None:
         columns = inferred.columns
-        self._by = demand.by
+        self._order_kind = spec.kind
         self._accesses = accesses = accesses_of(inferred, lists=False)
-        self._is_certain = np.append(columns.outcome == OK, True)
+        self._is_ok = np.append(columns.outcome == OK, True)
         # _read[u, v] is 1 if v read from u; _known[u, v] is 1 if v must see the writes of u.
         self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
-        source = np.repeat(accesses.writer, np.diff(accesses.reader_from))
+        source = np.repeat(accesses.writer, np.diff(accesses.reader_offset))
         self._read[source, accesses.reader] = 1
-        self._known = self._read.copy()
-        self._known[-1, :-1] = 1  # Every transaction sees the initial state.
-        if PROCESS not in demand.without:
+        self._visible = self._read.copy()
+        self._visible[-1, :-1] = 1  # Every transaction sees the initial state.
+        if PROCESS not in spec.ignored_edges:
             same = columns.process[:, None] == columns.session
-            self._known[:-1, :-1] |= np.triu(same, 1)
-        if REALTIME not in demand.without:
-            self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
+            self._visible[:-1, :-1] |= np.triu(same, 1)
+        if REALTIME not in spec.ignored_edges:
+            self._visible[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
-    def narrow(self, deadline: Deadline = never) -> range:
+    def failing_window(self, deadline: Deadline = no_deadline) -> range:
         """Return a range of transactions that together violate the model, or an empty range.
 
         The range is also empty if none was found by the ``deadline``.
@@ -61,7 +65,7 @@ class TransactionRefuter:
         beginning with the whole history, as the cost grows with the cube of a range's length.
         """
         txns = self._accesses.txns - 1
-        for width in _WIDTHS:
+        for width in _WINDOW_SIZES:
             for begin in range(0, max(txns - width // 2, 1), width // 2):
                 part = range(begin, min(begin + width, txns))
                 if deadline():
@@ -81,36 +85,36 @@ class TransactionRefuter:
         accesses = self._accesses
         part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)
         inside = np.ix_(part, part)
-        order = known = self._known[inside]
-        moments = 1
-        run = engine(len(part) ** 2)
-        if self._by == "snapshot":
+        order = visible = self._visible[inside]
+        events = 1
+        jit = jit_functions(len(part) ** 2)
+        if self._order_kind == "snapshot":
             # A transaction reads at its first moment and writes at its second one.
-            moments = 2
+            events = 2
             order = np.zeros((2 * len(part), 2 * len(part)), dtype=np.uint8)
-            order[1::2, ::2] = known
+            order[1::2, ::2] = visible
             np.fill_diagonal(order[::2, 1::2], 1)
-            known = order
-        elif self._by in ("atomic", "causal"):
-            order = known.copy()
-            if self._by == "causal":
-                run.complete(known)
-        place = np.full(accesses.txns, -1, dtype=np.int64)
-        place[part] = moments * np.arange(len(part))
+            visible = order
+        elif self._order_kind in ("atomic", "causal"):
+            order = visible.copy()
+            if self._order_kind == "causal":
+                jit.transitive_closure(visible)
+        position = np.full(accesses.txns, -1, dtype=np.int64)
+        position[part] = events * np.arange(len(part))
         took_effect = np.zeros(accesses.txns, dtype=np.bool_)
-        took_effect[part] = self._is_certain[part] | self._read[inside].any(axis=1)
+        took_effect[part] = self._is_ok[part] | self._read[inside].any(axis=1)
         entries = np.flatnonzero(took_effect[accesses.writer])
-        while run.complete(order):
-            added = run.deduce(
+        while jit.transitive_closure(order):
+            added = jit.deduce(
                 entries,
                 accesses.key,
                 accesses.writer,
-                accesses.reader_from,
+                accesses.reader_offset,
                 accesses.reader,
-                place,
-                moments,
-                _ORDERED.get(self._by, WRITES),
-                known,
+                position,
+                events,
+                _ORDER_SCOPE.get(self._order_kind, ORDER_WRITES),
+                visible,
                 order,
             )
             if added <= 0:

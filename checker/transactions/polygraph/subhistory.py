@@ -11,7 +11,7 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
-def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
+def subhistory(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
     """Return the history reduced to the transactions listed in ``rows``, as if no others had run.
 
     Elements appended by dropped transactions are removed from the lists that were read, and

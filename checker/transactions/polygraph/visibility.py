@@ -21,30 +21,30 @@ import numpy as np
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.cycles.graph import Graph, adjacency
-from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, WR
-from hearsay.checker.transactions.polygraph.deduction import sorted_forward
+from hearsay.checker.transactions.polygraph.deduction import topological_order
 from hearsay.checker.transactions.polygraph.knowledge import (
-    Bits,
     Pairs,
+    ReachabilityMatrix,
     VectorClocks,
     chains_of,
-    overwritten_at_once,
+    read_atomic_overwrites,
 )
 from hearsay.checker.transactions.polygraph.problem import (
     Polygraph,
 )
 from hearsay.checker.transactions.polygraph.solve import Solution
 
-CHAINED_FROM: Final = 32
+VECTOR_CLOCK_TXNS_MIN: Final = 32
 """Vector clocks are used if the clients ran at least this many transactions each, on average.
 
-A clock takes 32 bits per client, and the alternative (``Bits``) one bit per transaction.
+A clock takes 32 bits per client, and the alternative (``ReachabilityMatrix``) one bit per transaction.
 """
 
 
-def knows_no_better(
+def check_visibility(
     polygraph: Polygraph,
     graph: Graph,
     inferred: Inferred,
@@ -67,7 +67,7 @@ def knows_no_better(
         polygraph: The reads, writes and known order; it must have been built without rw edges.
         graph: The dependencies; only the process and wr edges are used.
         inferred: The history; only the processes and times of its transactions are used.
-        budget: Limits the time; at the deadline the result is ``TOO_LONG``.
+        budget: Limits the time; at the deadline the result is ``TIME_LIMIT``.
         causal: True if "knows of" is transitive.
         sessions: True if a transaction knows of the earlier ones of its process.
         converges: True if all processes must agree on one order of the writes.
@@ -77,77 +77,77 @@ def knows_no_better(
     check computes one bit for each pair of transactions.
     """
     accesses = polygraph.accesses
-    read = np.repeat(accesses.writer, np.diff(accesses.reader_from)), accesses.reader
-    run = engine(16 * (accesses.txns + len(accesses.reader)))
+    read = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
+    jit = jit_functions(16 * (accesses.txns + len(accesses.reader)))
     if not causal:
         processes = inferred.columns.process if sessions else None
-        return _fit(polygraph, [overwritten_at_once(accesses, processes, run)], run)
+        return _check_acyclic(polygraph, [read_atomic_overwrites(accesses, processes, jit)], jit)
     if lists:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
-    chains = chains_of(inferred, run)
+    chains = chains_of(inferred, jit)
     process = (graph.kind == PROCESS) & sessions
     followers = graph.dst[process]
     # A session that branches at a time-out does not fit into one chain.
     branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
-    if not branches and chains.count and chains.count * CHAINED_FROM <= accesses.txns:
+    if not branches and chains.count and chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txns:
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
         later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
         client = chains.previous[later], later
-        clocks = VectorClocks(accesses, chains, *_joined([read, client]), run)
-        answer = _judged(clocks, polygraph, [client], budget, run, converges=converges)
+        clocks = VectorClocks(accesses, chains, *_concatenate([read, client]), jit)
+        answer = _check_causal_order(clocks, polygraph, [client], budget, jit, converges=converges)
         if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
-    src, dst = _joined([read, (graph.src[process], followers)])
-    run = engine(len(src) * (8 + accesses.txns // 64))
-    bits = Bits(accesses, src, dst, run)
-    return _judged(bits, polygraph, [], budget, run, converges=converges)
+    src, dst = _concatenate([read, (graph.src[process], followers)])
+    jit = jit_functions(len(src) * (8 + accesses.txns // 64))
+    bits = ReachabilityMatrix(accesses, src, dst, jit)
+    return _check_causal_order(bits, polygraph, [], budget, jit, converges=converges)
 
 
-def _judged(
-    known: Bits | VectorClocks,
+def _check_causal_order(
+    causal_order: ReachabilityMatrix | VectorClocks,
     polygraph: Polygraph,
     assumed: list[Pairs],
     budget: Budget,
-    run: Any,
+    jit: Any,
     *,
     converges: bool,
 ) -> Solution:
     """Decide whether the writes can be ordered so that no transaction read a stale value.
 
-    A value is stale if the reader's causal past, given by ``known``, has a later write to the key.
+    A value is stale if the reader's causal past, given by ``causal_order``, has a later write to the key.
     If ``converges`` is true, all processes must share one order, which must also put A before B for
-    each pair of transactions (A, B) in ``assumed``. Return ``TOO_LONG`` if time runs out.
+    each pair of transactions (A, B) in ``assumed``. Return ``TIME_LIMIT`` if time runs out.
     """
-    if known.sequence is None:
+    if causal_order.topo_order is None:
         return Solution.NO_ORDER
     found = []
-    for first, table in known.blocks():
-        found.append(known.overwritten(first, table))
+    for first, table in causal_order.blocks():
+        found.append(causal_order.overwrite_pairs(first, table))
         if budget.deadline():
-            return Solution.TOO_LONG
+            return Solution.TIME_LIMIT
     if converges:
-        return _fit(polygraph, [*assumed, *found], run)
-    one, other = _joined(found)
+        return _check_acyclic(polygraph, [*assumed, *found], jit)
+    one, other = _concatenate(found)
     # The last transaction stands for the initial state, so no write can come before it.
     if (other == polygraph.accesses.txns - 1).any():
         return Solution.NO_ORDER
-    for first, table in known.blocks():
-        if known.has(other, one, first, table):
+    for first, table in causal_order.blocks():
+        if causal_order.any_precedes(other, one, first, table):
             return Solution.NO_ORDER
         if budget.deadline():
-            return Solution.TOO_LONG
+            return Solution.TIME_LIMIT
     return Solution.ORDER
 
 
-def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Solution:
+def _check_acyclic(polygraph: Polygraph, pairs: list[Pairs], jit: Any) -> Solution:
     """Return ``NO_ORDER`` if ``polygraph`` plus the edges ``pairs`` has a cycle, else ``ORDER``."""
-    src, dst = _joined([(polygraph.src, polygraph.dst), *pairs])
-    out = adjacency(polygraph.nodes, src, run)
-    fits = sorted_forward(polygraph.nodes, out, dst, run) is not None
+    src, dst = _concatenate([(polygraph.src, polygraph.dst), *pairs])
+    out = adjacency(polygraph.nodes, src, jit)
+    fits = topological_order(polygraph.nodes, out, dst, jit) is not None
     return Solution.ORDER if fits else Solution.NO_ORDER
 
 
-def _joined(pairs: list[Pairs]) -> Pairs:
+def _concatenate(pairs: list[Pairs]) -> Pairs:
     src, dst = (np.concatenate([pair[side] for pair in pairs]) for side in (0, 1))
     return src, dst

@@ -30,10 +30,10 @@ def link_chains(
     ended: Array,
     by_end: Array,
     chain_of: Array,
-    spare: Array,
+    free_chains: Array,
     latest: Array,
     chain: Array,
-    place: Array,
+    position: Array,
     previous: Array,
 ) -> int:
     """Group the transactions into one sequence (*chain*) per client; return the number of chains.
@@ -47,24 +47,24 @@ def link_chains(
         by_end: All transactions, ascending by ``ended``.
         chain_of, latest: Scratch space for the chain of each process and the latest transaction of
             each chain; the caller fills both with -1.
-        spare: Scratch space for the chains of finished processes.
-        chain, place, previous: Outputs for each transaction: its chain, its position in the chain
+        free_chains: Scratch space for the chains of finished processes.
+        chain, position, previous: Outputs for each transaction: its chain, its position in the chain
             (from 1), and its predecessor in the chain or -1.
     """
     chains = 0
-    spares = 0
+    free_count = 0
     taken = 0
     for t in range(len(process)):
         while taken < len(by_end) and ended[by_end[taken]] < invoked[t]:
             done = by_end[taken]
             taken += 1
             if last[process[done]] == done:
-                spare[spares] = chain_of[process[done]]
-                spares += 1
+                free_chains[free_count] = chain_of[process[done]]
+                free_count += 1
         c = chain_of[process[t]]
-        if c < 0 and spares > 0:
-            spares -= 1
-            c = spare[spares]
+        if c < 0 and free_count > 0:
+            free_count -= 1
+            c = free_chains[free_count]
         elif c < 0:
             c = chains
             chains += 1
@@ -73,7 +73,7 @@ def link_chains(
         latest[c] = t
         chain[t] = c
         previous[t] = before
-        place[t] = 1 if before < 0 else place[before] + 1
+        position[t] = 1 if before < 0 else position[before] + 1
     return chains
 
 
@@ -83,7 +83,7 @@ def advance_clocks(
     order: Array,
     dst: Array,
     chain: Array,
-    place: Array,
+    position: Array,
     first: int,
     clock: Array,
 ) -> None:
@@ -104,22 +104,22 @@ def advance_clocks(
             for i in range(width):
                 clock[t, i] = max(clock[t, i], clock[u, i])
             i = chain[u] - first
-            if 0 <= i < width and place[u] > clock[t, i]:
-                clock[t, i] = place[u]
+            if 0 <= i < width and position[u] > clock[t, i]:
+                clock[t, i] = position[u]
 
 
 def overwritten_by_clock(
     key: Array,
     writer: Array,
-    reader_from: Array,
+    reader_offset: Array,
     reader: Array,
     ranked: Array,
     chain: Array,
-    place: Array,
+    position: Array,
     first: int,
     clock: Array,
     runs: Array,
-    missed: Array,
+    readers_clock: Array,
     src: Array,
     dst: Array,
 ) -> int:
@@ -132,12 +132,12 @@ def overwritten_by_clock(
 
     Args:
         key, writer: The key and the transaction of each write, sorted by key.
-        reader_from, reader: The readers of each write; see ``problem.Accesses``.
-        ranked: A copy of ``writer``, sorted within each key by ``chain`` and then ``place``.
-        chain, place: Transaction ``ranked[i]`` is number ``place[i]`` of client ``chain[i]``.
+        reader_offset, reader: The readers of each write; see ``problem.Accesses``.
+        ranked: A copy of ``writer``, sorted within each key by ``chain`` and then ``position``.
+        chain, position: Transaction ``ranked[i]`` is number ``position[i]`` of client ``chain[i]``.
         first, clock: Each transaction's vector clock, for a range of clients starting at ``first``.
         runs: Scratch space, one number per client plus one.
-        missed: Scratch space for one row of ``clock``.
+        readers_clock: Scratch space for one row of ``clock``.
     """
     edges = 0
     begin = 0
@@ -146,20 +146,20 @@ def overwritten_by_clock(
         end = begin
         count = 0
         while end < len(key) and key[end] == key[begin]:
-            if first <= chain[end] < first + len(missed):
+            if first <= chain[end] < first + len(readers_clock):
                 if count == 0 or chain[end] != chain[end - 1]:
                     runs[count] = end
                     count += 1
                 runs[count] = end + 1
             end += 1
         for a in range(begin, end):
-            if reader_from[a] == reader_from[a + 1]:
+            if reader_offset[a] == reader_offset[a + 1]:
                 continue
-            known = clock[writer[a]]
-            missed[:] = known
-            for at in range(reader_from[a], reader_from[a + 1]):
-                for i in range(len(missed)):
-                    missed[i] = max(missed[i], clock[reader[at], i])
+            writer_clock = clock[writer[a]]
+            readers_clock[:] = writer_clock
+            for at in range(reader_offset[a], reader_offset[a + 1]):
+                for i in range(len(readers_clock)):
+                    readers_clock[i] = max(readers_clock[i], clock[reader[at], i])
             for r in range(count):
                 i = chain[runs[r]] - first
                 # Find the first writer that none of the readers knew about.
@@ -167,12 +167,12 @@ def overwritten_by_clock(
                 high = runs[r + 1]
                 while low < high:
                     middle = (low + high) // 2
-                    if place[middle] <= missed[i]:
+                    if position[middle] <= readers_clock[i]:
                         low = middle + 1
                     else:
                         high = middle
                 low -= 1
-                if low >= runs[r] and place[low] > known[i] and ranked[low] != writer[a]:
+                if low >= runs[r] and position[low] > writer_clock[i] and ranked[low] != writer[a]:
                     if edges < len(src):
                         src[edges], dst[edges] = ranked[low], writer[a]
                     edges += 1
@@ -183,7 +183,7 @@ def overwritten_by_clock(
 def overwritten_by_bits(
     key: Array,
     writer: Array,
-    reader_from: Array,
+    reader_offset: Array,
     reader: Array,
     first: int,
     bit: Array,
@@ -206,9 +206,9 @@ def overwritten_by_bits(
     for a in range(len(key)):
         if key[a] != key[begin]:
             begin = a
-        for at in range(reader_from[a], reader_from[a + 1]):
-            place = reader[at] - first
-            if place < 0 or place >= 64 * reach.shape[1]:
+        for at in range(reader_offset[a], reader_offset[a + 1]):
+            position = reader[at] - first
+            if position < 0 or position >= 64 * reach.shape[1]:
                 continue
             b = begin
             while b < len(key) and key[b] == key[a]:
@@ -217,7 +217,7 @@ def overwritten_by_bits(
                     stamp[b] != a
                     and one != writer[a]
                     and one != reader[at]
-                    and reach[one, place >> 6] & bit[place & 63]
+                    and reach[one, position >> 6] & bit[position & 63]
                 ):
                     stamp[b] = a
                     if edges < len(src):
@@ -227,11 +227,11 @@ def overwritten_by_bits(
     return edges
 
 
-def overwritten_at_once(
+def read_atomic_overwrites(
     source: Array,
-    read_from: Array,
+    read_offset: Array,
     read_key: Array,
-    write_from: Array,
+    write_offset: Array,
     write_key: Array,
     sequence: Array,
     session: Array,
@@ -249,10 +249,10 @@ def overwritten_at_once(
     that did not fit.
 
     Args:
-        read_from: The reads of transaction t are ``read_from[t] : read_from[t + 1]``.
+        read_offset: The reads of transaction t are ``read_offset[t] : read_offset[t + 1]``.
         read_key: The key of each read, ascending within a transaction.
         source: The transaction whose write each read saw.
-        write_from, write_key: Like ``read_from`` and ``read_key``, for writes.
+        write_offset, write_key: Like ``read_offset`` and ``read_key``, for writes.
         sequence: All transactions, those of a session one after another.
         session: The session of each transaction.
         latest: Scratch space per key, filled with -1. Pass an empty array to ignore sessions.
@@ -260,7 +260,7 @@ def overwritten_at_once(
     """
     edges = 0
     for t in sequence:
-        for at in range(read_from[t], read_from[t + 1]):
+        for at in range(read_offset[t], read_offset[t + 1]):
             one = source[at]
             if len(latest) > 0:
                 own = latest[read_key[at]]
@@ -272,8 +272,8 @@ def overwritten_at_once(
                 continue
             stamp[one] = t
             # Look up the keys of the shorter list in the longer one.
-            short, begin, end = read_key, read_from[t], read_from[t + 1]
-            long, start, stop = write_key, write_from[one], write_from[one + 1]
+            short, begin, end = read_key, read_offset[t], read_offset[t + 1]
+            long, start, stop = write_key, write_offset[one], write_offset[one + 1]
             swapped = end - begin > stop - start
             if swapped:
                 short, begin, end, long, start, stop = long, start, stop, short, begin, end
@@ -294,6 +294,6 @@ def overwritten_at_once(
                         edges += 1
                     low += 1
         if len(latest) > 0:
-            for at in range(write_from[t], write_from[t + 1]):
+            for at in range(write_offset[t], write_offset[t + 1]):
                 latest[write_key[at]] = t
     return edges

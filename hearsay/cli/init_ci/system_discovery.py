@@ -35,8 +35,8 @@ def find_system(given: str | None) -> NamedSystem:
     given = given or _only_system_file()
     if given in SYSTEMS:
         return NamedSystem(Path.cwd(), given)
-    place, name = _split(given)
-    file = Path(place)
+    path, name = _split(given)
+    file = Path(path)
     if file.is_dir():
         raise BadInput(
             f"{given} is a folder; name the file of your system, such as {file / STARTER}"

@@ -21,12 +21,12 @@ import hearsay
 from hearsay.cli import manual
 
 _PACKAGE: Final = Path(hearsay.__file__).parent
-_LOCAL: Final = (None, "localhost", "127.0.0.1", "::1")
+_LOCAL_HOSTS: Final = (None, "localhost", "127.0.0.1", "::1")
 _GENERATED: Final = ("__pycache__", "node_modules")
 _WHEEL: Final = "Wheel-Version: 1.0\nGenerator: hearsay\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 
 
-def address_of(installed: Distribution) -> str | None:
+def install_url(installed: Distribution) -> str | None:
     """Return the URL from which pip installs this very version again, without credentials.
 
     Return ``None`` if there is none that another machine can use. The source is the file
@@ -34,7 +34,7 @@ def address_of(installed: Distribution) -> str | None:
     """
     origin = json.loads(installed.read_text("direct_url.json") or "{}")
     parts = urlsplit(origin.get("url", ""))
-    if parts.hostname in _LOCAL or parts.query:  # A query may hold a token.
+    if parts.hostname in _LOCAL_HOSTS or parts.query:  # A query may hold a token.
         return None
     user = f"{parts.username}@" if parts.scheme == "ssh" and parts.username else ""
     url = f"{parts.scheme}://{user}{parts.netloc.rpartition('@')[2]}{parts.path}"
@@ -66,7 +66,7 @@ def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
     }
     files = {f"hearsay/{path.relative_to(package)}": path.read_bytes() for path in _files(package)}
     for path in (*manual.pages().values(), *manual.examples()):  # A checkout has them elsewhere.
-        files[f"hearsay/manual/{path.relative_to(manual.home())}"] = path.read_bytes()
+        files[f"hearsay/manual/{path.relative_to(manual.manual_root())}"] = path.read_bytes()
     files |= {f"{info}/{name}": text.encode() for name, text in texts.items() if text}
     record = io.StringIO()
     packed = io.BytesIO()

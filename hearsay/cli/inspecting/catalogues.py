@@ -16,9 +16,9 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import (
     SAMPLE_NODES,
     faults_of,
-    is_usual,
+    is_default_variant,
+    unknown_kind_message,
     variants_of,
-    why_unknown,
     without_variant,
 )
 from hearsay.nemesis.schedule import Schedule, heal_at
@@ -26,13 +26,13 @@ from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
 from hearsay.planning.resolve import require_environment, resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 
-_USUAL: Final = "A kind alone chooses among the variants with a star."
+_DEFAULT_VARIANTS_NOTE: Final = "A kind alone chooses among the variants with a star."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Kind:
+class _FaultInfo:
     """What a kind or variant does to one system on this machine; ``--json`` prints these fields.
 
     Attributes:
@@ -49,102 +49,104 @@ class _Kind:
     why_not: str = ""
 
 
-def show_faults(name: str | None, typed: Mapping[str, Any], *, as_json: bool) -> ExitCode:
-    """Print all kinds of faults, or all about the kind ``name``, for a run with options ``typed``.
+def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bool) -> ExitCode:
+    """Print all kinds of faults, or all about the kind ``name``, for a run with options ``raw_options``.
 
     Raises:
         BadInput: An option is wrong, or the system supports no kind of that name.
         EnvironmentFailure: This machine cannot make such a run at all.
     """
-    options = RunOptions(seed=0, **read_options(with_defaults(typed)))
+    options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
     spec = resolve(options, Schedule(steps=(heal_at(Nanos(0)),)))
-    is_for_a_run = any(value is not None for value in typed.values())
+    is_for_a_run = any(value is not None for value in raw_options.values())
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.
         require_environment(spec)
     catalogue = spec.catalogue
-    kinds = _kinds(catalogue, nodes)
+    kinds = _fault_infos(catalogue, nodes)
     if name is not None:
         if name not in kinds:
-            raise BadInput(why_unknown(name, catalogue.supported(nodes)))
+            raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
         if not kinds[name].works:
             raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
         print(json.dumps(found, indent=2))
     elif name is not None:
-        _describe(kinds[name], [kinds[variant] for variant in variants_of(name)])
+        _print_details(kinds[name], [kinds[variant] for variant in variants_of(name)])
     elif is_for_a_run:
-        _list([kinds[kind] for kind in catalogue.distinct()])
+        _print_list([kinds[kind] for kind in catalogue.distinct_kinds()])
     else:
         print_columns([(kind, _overview(kinds[kind])) for kind in kinds if ":" not in kind])
-        print_text(f"\nName a variant as in kill:loop. {_USUAL}")
+        print_text(f"\nName a variant as in kill:loop. {_DEFAULT_VARIANTS_NOTE}")
     return ExitCode.VALID
 
 
-def _kinds(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Kind]:
+def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _FaultInfo]:
     supported = catalogue.supported(nodes)
-    routine = catalogue.routine(nodes)
+    routine = catalogue.default_kinds(nodes)
     kinds = {}
-    for kind, known in catalogue.kinds.items():
+    for kind, entry in catalogue.kinds.items():
         if kind not in supported:
-            why = catalogue.why_not(kind, nodes)
-            kinds[kind] = _Kind(kind=kind, summary=known.summary, works=False, why_not=why)
+            reason = catalogue.explain_unsupported(kind, nodes)
+            kinds[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
             continue
-        kinds[kind] = _Kind(
+        kinds[kind] = _FaultInfo(
             kind=kind,
-            summary=known.summary,
+            summary=entry.summary,
             works=True,
-            in_all=(without_variant(kind) if is_usual(kind) else kind) in routine,
-            means=tuple(dict.fromkeys(map(catalogue.means, faults_of(supported[kind])))),
+            in_all=(without_variant(kind) if is_default_variant(kind) else kind) in routine,
+            means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
             faults=tuple(form.describe() for form in supported[kind]),
-            why_not="; ".join(f"without {some}" for some in catalogue.missing(kind, nodes)),
+            why_not="; ".join(
+                f"without {some}" for some in catalogue.describe_missing(kind, nodes)
+            ),
         )
     return kinds
 
 
-def _list(kinds: Sequence[_Kind]) -> None:
+def _print_list(kinds: Sequence[_FaultInfo]) -> None:
     """Print the kinds that work, under their means; then the others, by the reason."""
-    working, refused = defaultdict(list), defaultdict(list)
+    working, unsupported = defaultdict(list), defaultdict(list)
     for each in kinds:
         if each.works:
-            working[_how(each)].append(each)
+            working[_describe_mechanism(each)].append(each)
         else:
-            refused[each.why_not].append(each.kind)
+            unsupported[each.why_not].append(each.kind)
     width = max(len(each.kind) for each in kinds)
     parts = []
-    for how, group in working.items():
+    for mechanism, group in working.items():
         rows = (
             f"  {each.kind:{width}}  {each.summary}"
             + (f" ({each.why_not})" if each.why_not else "")
             for each in group
         )
-        parts.append("\n".join((f"{how}:", *rows)))
-    if refused:
-        rows = (f"  {', '.join(names)}:\n      {why}" for why, names in refused.items())
+        parts.append("\n".join((f"{mechanism}:", *rows)))
+    if unsupported:
+        rows = (f"  {', '.join(names)}:\n      {reason}" for reason, names in unsupported.items())
         parts.append("\n".join(("Not here:", *rows)))
     print_text("\n\n".join(parts))
 
 
-def _overview(kind: _Kind) -> str:
+def _overview(kind: _FaultInfo) -> str:
     variants = ", ".join(_starred(name).partition(":")[2] for name in variants_of(kind.kind))
     return f"{kind.summary} ({variants})" if variants else kind.summary
 
 
 def _starred(variant: str) -> str:
-    return variant + ("*" if is_usual(variant) else "")
+    return variant + ("*" if is_default_variant(variant) else "")
 
 
-def _describe(kind: _Kind, variants: Sequence[_Kind]) -> None:
+def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
     print_text(f"{kind.kind}: {kind.summary}.")
-    print_text("; ".join(filter(None, (_how(kind), kind.why_not))) + ".")
+    print_text("; ".join(filter(None, (_describe_mechanism(kind), kind.why_not))) + ".")
     print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
     for fault in kind.faults:
         print_text(f"  {fault}")
     if variants:
-        print_text(f"\n{_USUAL}\n")
+        print_text(f"\n{_DEFAULT_VARIANTS_NOTE}\n")
         print_columns([(_starred(each.kind), each.summary) for each in variants])
 
 
-def _how(kind: _Kind) -> str:
+def _describe_mechanism(kind: _FaultInfo) -> str:
     return f"By {' and '.join(kind.means)}{'' if kind.in_all else ' (not in --faults all)'}"

@@ -15,23 +15,23 @@ import typer
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.base.garbage_collection import suspend_collection
+from hearsay.base.garbage_collection import suspend_gc
 from hearsay.cli.failures import explain_failure
 from hearsay.cli.terminal import Terminal, print_error, print_json, print_text
-from hearsay.cli.waiting import waiting
-from hearsay.histories.formats.times import UNTIMED
+from hearsay.cli.waiting import show_progress
+from hearsay.histories.formats.times import UNTIMED_NOTE
 from hearsay.histories.quantities import format_count
 from hearsay.library.check import check
-from hearsay.library.judgement import Judgement
+from hearsay.library.judgement import Result
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,
     failure_lines,
     metric_lines,
 )
-from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, history_file, is_pipe, name_of_file
+from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, display_name, history_file, is_pipe
 
-_FOR_OWN_VERDICT: Final = frozenset({"--budget", "--json", "--store", "--report", "--system"})
+_RECHECK_FLAGS: Final = frozenset({"--budget", "--json", "--store", "--report", "--system"})
 """With only these options a run gets its own verdict again; any other leaves that one as it is."""
 
 
@@ -48,20 +48,21 @@ def check_target(
 
     ``options`` are arguments of ``hearsay.check``; ``label`` tells this target from others.
     """
-    explains = context.info_name == "explain"
-    typed = _typed(context)
+    is_explain = context.info_name == "explain"
+    flags = _explicit_flags(context)
     file = history_file(target, store)
-    if file is not None or not typed.keys() <= _FOR_OWN_VERDICT:
-        words = [word for each in typed.values() for word in each]
+    if file is not None or not flags.keys() <= _RECHECK_FLAGS:
+        argv = [arg for each in flags.values() for arg in each]
         command, explain = (
-            _command(verb, target, file, words) for verb in (context.info_name, "explain")
+            _command(subcommand, target, file, argv)
+            for subcommand in (context.info_name, "explain")
         )
         options = {**options, "command": command, "store": store}
         return check_file(
             file or target,
             options,
             as_json=as_json,
-            explain="" if explains else explain,
+            explain="" if is_explain else explain,
             label=label,
         )
     if label and not as_json:
@@ -69,7 +70,7 @@ def check_target(
 
         RunStore(store).find(target)  # An error needs no heading.
         print_text(label.rstrip())
-    if not explains:
+    if not is_explain:
         return check_run(target, store, options["budget"], options["system"], as_json=as_json)
     from hearsay.cli.inspecting.explain import explain_run
 
@@ -85,75 +86,75 @@ def check_file(
     "print everything".  ``label`` goes before the verdict.
     """
     file = path if isinstance(path, Path) and not is_pipe(path) else None
-    with suspend_collection(), waiting(file) as progress:
-        judgement = check(path, progress=progress, **options)
-    for warning in judgement.warnings:
+    with suspend_gc(), show_progress(file) as progress:
+        result = check(path, progress=progress, **options)
+    for warning in result.warnings:
         print_error(f"warning: {warning}")
-    last = [*judgement.notes, *judgement.report_lines()]
+    footer = [*result.notes, *result.report_lines()]
     if as_json:
-        print_json(judgement.to_json())
-        for line in last:
-            if line != UNTIMED:
+        print_json(result.to_json())
+        for line in footer:
+            if line != UNTIMED_NOTE:
                 print_error(label + line)
     else:
-        _say(judgement, [*metric_lines(judgement.metrics), *last], explain, label)
-    return judgement.exit_code
+        _print_result(result, [*metric_lines(result.metrics), *footer], explain, label)
+    return result.exit_code
 
 
 def check_run(
     name: str, store: Path, seconds: float, system: str | None, *, as_json: bool
 ) -> ExitCode:
     """Judge a run again and store the new verdict; with ``as_json``, only print it."""
-    from hearsay.cli.conclusion import conclude
-    from hearsay.library.judged_run import JudgedRun
+    from hearsay.cli.conclusion import print_run_summary
+    from hearsay.library.judged_run import RunResult
 
-    with waiting() as progress:
+    with show_progress() as progress:
         run = check(
             name, system=system, store=store, budget=seconds, report=not as_json, progress=progress
         )
-    assert isinstance(run, JudgedRun)
+    assert isinstance(run, RunResult)
     if as_json:
         print_json(run.to_json())
         return run.exit_code
-    return conclude(run, Terminal())
+    return print_run_summary(run, Terminal())
 
 
-def _typed(context: typer.Context) -> dict[str, list[str]]:
+def _explicit_flags(context: typer.Context) -> dict[str, list[str]]:
     """Return the words of each option that the user typed, even if its value is the default."""
-    typed = {}
+    flags = {}
     for parameter in context.command.params:
         source = context.get_parameter_source(parameter.name or "")
         if parameter.param_type_name == "option" and source and source.name == "COMMANDLINE":
             flag, value = parameter.opts[0], context.params[parameter.name or ""]
             values = value if isinstance(value, list | tuple) else [value]
-            pairs = [word for each in values for word in (flag, str(each))]
-            typed[flag] = [flag] if value is True else pairs
-    return typed
+            pairs = [arg for each in values for arg in (flag, str(each))]
+            flags[flag] = [flag] if value is True else pairs
+    return flags
 
 
-def _command(verb: str | None, target: str, file: Path | None, options: Sequence[str]) -> str:
+def _command(subcommand: str | None, target: str, file: Path | None, options: Sequence[str]) -> str:
     """Return the command that reads ``target`` again; a pipe must be filled again for that."""
     is_piped = file is not None and is_pipe(file)
-    command = shlex.join(("hearsay", verb or "check", "-" if is_piped else target, *options))
+    command = shlex.join(("hearsay", subcommand or "check", "-" if is_piped else target, *options))
     return f"... | {command}" if is_piped else command
 
 
-def _say(judgement: Judgement, last: list[str], explain: str, label: str) -> None:
-    """Print the verdict, its explanation, and then the lines in ``last``."""
-    verdicts = judgement.verdicts
-    history = judgement.history
+def _print_result(result: Result, footer: list[str], explain: str, label: str) -> None:
+    """Print the verdict, its explanation, and then the lines in ``footer``."""
+    verdicts = result.verdicts
+    history = result.history
     console = Terminal()
     lines = (
         failure_lines(verdicts, history, explain)
         if explain
         else explanation_lines(verdicts, history)
     )
-    console.print(label + judgement.sentence, style=f"bold {COLOURS[judgement.word]}")
-    for line in (*lines, *last):
+    console.print(label + result.message, style=f"bold {COLOURS[result.word]}")
+    for line in (*lines, *footer):
         console.print(line)
 
 
-_WORDS: Final = {
+_EXIT_CODE_LABELS: Final = {
     ExitCode.VALID: "valid",
     ExitCode.INVALID: "invalid",
     ExitCode.INCONCLUSIVE: "inconclusive",
@@ -176,7 +177,7 @@ def check_several(
     results = list[object]()
     errors = set[str]()
     for target in targets:
-        name = name_of_file(STANDARD_INPUT) if target in STANDARD_INPUTS else target
+        name = display_name(STANDARD_INPUT) if target in STANDARD_INPUTS else target
         printed = io.StringIO()
         try:
             with redirect_stdout(printed) if as_json else nullcontext():
@@ -187,8 +188,8 @@ def check_several(
             line, code = explain_failure(error)
             problem = line.removeprefix(f"{name}: ")
             is_repeated = problem in errors and isinstance(error, BadOption)
-            said = "the same error" if is_repeated else problem
-            print_error(f"hearsay: {name}: {said}")
+            message = "the same error" if is_repeated else problem
+            print_error(f"hearsay: {name}: {message}")
             errors.add(problem)
             result = {"error": problem}
         codes.append(code)
@@ -196,7 +197,9 @@ def check_several(
     if as_json:
         print_json(json.dumps(results, indent=2, ensure_ascii=False))
     else:
-        counts = Counter(_WORDS[code] for code in sorted(codes, key=list(_WORDS).index))
+        counts = Counter(
+            _EXIT_CODE_LABELS[code] for code in sorted(codes, key=list(_EXIT_CODE_LABELS).index)
+        )
         tally = ", ".join(f"{count:,} {word}" for word, count in counts.items())
         print_text(f"\n{format_count(len(codes), 'history')}: {tally}")
     return worst(codes)

@@ -10,14 +10,14 @@ import typer
 
 from hearsay.base.errors import BadOption
 from hearsay.cli.completion import (
-    OF_OPTIONS,
+    OPTION_COMPLETERS,
     complete_bug,
     complete_faults,
     complete_page,
     complete_run,
     complete_system,
     complete_workload,
-    one_of,
+    completer_for,
 )
 from hearsay.cli.help import (
     HISTORIES,
@@ -26,8 +26,8 @@ from hearsay.cli.help import (
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
+    DEFAULT_STORE,
     EPILOG,
-    STORE,
     AroundOption,
     BeginOption,
     BudgetOption,
@@ -58,10 +58,10 @@ from hearsay.cli.options import (
 from hearsay.runs.options import ONLY_BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
-lists = typer.Typer(
+list_app = typer.Typer(
     help="List workloads, faults or systems, or describe one.", rich_markup_mode=None
 )
-app.add_typer(lists, name="list", rich_help_panel=YOUR_SYSTEM)
+app.add_typer(list_app, name="list", rich_help_panel=YOUR_SYSTEM)
 
 
 @app.command(
@@ -103,13 +103,13 @@ def check(
     budget: BudgetOption = 300.0,
     json: JsonOption = False,
     system: SystemOption = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from msgspec import UNSET, Raw
 
     from hearsay.cli.inspecting.check import check_target
-    from hearsay.judging.check_spec import renamed_by
+    from hearsay.judging.check_spec import parse_renames
 
     options = {
         "model": model,
@@ -123,7 +123,7 @@ def check(
         "linearizable_keys": linearizable_keys,
         "format": file_format,
         "time_unit": time_unit,
-        "rename": renamed_by(rename or ()),
+        "rename": parse_renames(rename or ()),
         "jobs": jobs,
         "budget": budget,
         "report": report,
@@ -162,7 +162,7 @@ def log(
         typer.Option(
             help="Show only this kind of line: operations, faults, run (other events of the run), "
             "trace (the nodes' traces), log (the nodes' log files) or messages.",
-            autocompletion=one_of("report.log:SOURCES"),
+            autocompletion=completer_for("report.log:SOURCES"),
             metavar="KIND",
             rich_help_panel=SELECTING,
         ),
@@ -200,12 +200,12 @@ def log(
         list[str] | None,
         typer.Option(
             help="Show only operations with this outcome: ok, failed or unknown.",
-            autocompletion=one_of("cli.inspecting.log:OUTCOMES"),
+            autocompletion=completer_for("cli.inspecting.log:OUTCOMES"),
             rich_help_panel=OPERATIONS,
         ),
     ] = None,
     json: JsonOption = False,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Show what a run recorded, in order of time.
 
@@ -219,7 +219,7 @@ def log(
     """
     from hearsay.cli.inspecting.log import WITHIN_MS, LogSelection, show_log
 
-    wanted = LogSelection(
+    selection = LogSelection(
         around=around,
         within_ms=WITHIN_MS if within is None else within,
         begin_s=begin,
@@ -233,7 +233,7 @@ def log(
         functions=tuple(f or ()),
         outcomes=tuple(outcome or ()),
     )
-    raise typer.Exit(show_log(target, wanted, store, as_json=json))
+    raise typer.Exit(show_log(target, selection, store, as_json=json))
 
 
 @app.command(rich_help_panel=HISTORIES)
@@ -241,7 +241,7 @@ def report(
     target: TargetArgument = "latest",
     model: ModelOption = None,
     workload: WorkloadOption = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Open the report of a run or a history file in a browser.
 
@@ -260,7 +260,7 @@ def export(
         str,
         typer.Option(
             help="Format to write: perfetto, edn (Jepsen's), shiviz, csv, parquet or dot.",
-            autocompletion=one_of("cli.inspecting.export:FORMATS"),
+            autocompletion=completer_for("cli.inspecting.export:FORMATS"),
             metavar="FORMAT",
         ),
     ] = "perfetto",
@@ -271,7 +271,7 @@ def export(
             metavar="FILE",
         ),
     ] = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Convert a run or a history file for another tool."""
     from hearsay.cli.inspecting.export import export_target
@@ -279,7 +279,7 @@ def export(
     raise typer.Exit(export_target(target, to, out, store))
 
 
-@lists.command()
+@list_app.command()
 def workloads(
     name: Annotated[
         str | None,
@@ -308,7 +308,7 @@ def workloads(
     raise typer.Exit(show_workloads(name, system, as_json=json))
 
 
-@lists.command()
+@list_app.command()
 def faults(
     name: Annotated[
         str | None,
@@ -334,7 +334,7 @@ def faults(
         str | None,
         typer.Option(
             help="How nodes reach each other: proxies or hosts, as for run.",
-            autocompletion=OF_OPTIONS["network"],
+            autocompletion=OPTION_COMPLETERS["network"],
             metavar="KIND",
         ),
     ] = None,
@@ -343,11 +343,11 @@ def faults(
     """List the faults that a system supports, or describe one."""
     from hearsay.cli.inspecting.catalogues import show_faults
 
-    typed = {"system": system, "set": settings, "nodes": nodes, "network": network}
-    raise typer.Exit(show_faults(name, typed, as_json=json))
+    raw_options = {"system": system, "set": settings, "nodes": nodes, "network": network}
+    raise typer.Exit(show_faults(name, raw_options, as_json=json))
 
 
-@lists.command()
+@list_app.command()
 def systems(
     name: Annotated[
         str | None,
@@ -398,7 +398,7 @@ VerdictFilter = Annotated[
     typer.Option(
         help="List only runs with this verdict: valid, invalid, inconclusive, 'not judged' or "
         "unreadable.",
-        autocompletion=one_of("runs.index:WORDS"),
+        autocompletion=completer_for("runs.index:VERDICTS"),
         rich_help_panel=SELECTING,
     ),
 ]
@@ -492,7 +492,7 @@ def runs(
     keep: KeepOption = None,
     under: UnderOption = None,
     json: JsonOption = False,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """List the stored runs, oldest first, or delete old ones.
 
@@ -500,7 +500,7 @@ def runs(
     """
     from hearsay.cli.inspecting.runs import RunsOptions, list_runs
 
-    chosen = RunsOptions(
+    options = RunsOptions(
         verdict=verdict,
         system=system,
         workload=workload,
@@ -516,13 +516,13 @@ def runs(
         keep=keep,
         under_gib=under,
     )
-    raise typer.Exit(list_runs(chosen, store, as_json=json))
+    raise typer.Exit(list_runs(options, store, as_json=json))
 
 
 @app.command(rich_help_panel=HISTORIES)
 def serve(
     port: Annotated[int, typer.Option(help="Port on 127.0.0.1; 0: any free port.")] = 8080,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Show all runs in the browser, on this machine only.
 

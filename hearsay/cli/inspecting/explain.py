@@ -20,22 +20,28 @@ from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
 from hearsay.cli.planted_bugs import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
-from hearsay.cli.waiting import waiting
+from hearsay.cli.waiting import show_progress
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import list_names
-from hearsay.judging.shortfalls import shortfalls
-from hearsay.library.check import check, report_of
+from hearsay.judging.shortfalls import coverage_warnings
+from hearsay.library.check import check, report_path
 from hearsay.report.text import (
     explanation_lines,
-    fault_lines,
+    ineffective_fault_lines,
     metric_lines,
     reason_lines,
 )
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file, is_pipe
-from hearsay.runs.verdict_file import of_verdict, read_metrics, read_verdicts, sentence, word
+from hearsay.runs.verdict_file import (
+    exit_code_of,
+    read_metrics,
+    read_verdicts,
+    verdict_message,
+    verdict_name,
+)
 
 
 def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
@@ -43,7 +49,7 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     run = RunStore(store).find(name)
     record = run.read_record()
     verdict = run.read_verdict()
-    code = ExitCode.INCONCLUSIVE if verdict is None else of_verdict(verdict)
+    code = ExitCode.INCONCLUSIVE if verdict is None else exit_code_of(verdict)
     if as_json:
         evidence = {} if verdict is None else json.loads(run.verdict.read_bytes())
         print_json(json.dumps(summary_of(run) | evidence, indent=2, ensure_ascii=False))
@@ -58,15 +64,15 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     for line in (*metric_lines(metrics), *reason_lines(reasons_of(history))):
         console.print(line)
     console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
-    warnings = (f"warning: {it}" for it in shortfalls(record, journal.events, history))
-    for line in (*fault_lines(journal.events), *warnings):
+    warnings = (f"warning: {it}" for it in coverage_warnings(record, journal.events, history))
+    for line in (*ineffective_fault_lines(journal.events), *warnings):
         console.print(line, style="yellow")
     console.print()
     if verdict is None:
         console.print(f"Not judged yet; to judge it: {run.command('check')}", style="yellow")
     else:
-        said, style = style_verdict(verdict, sentence(verdict), record.options.bug)
-        console.print(said, style=style)
+        message, style = style_verdict(verdict, verdict_message(verdict), record.options.bug)
+        console.print(message, style=style)
         for line in explanation_lines(read_verdicts(run.verdict), history):
             console.print(line)
         console.print(f"report  {run.report}")
@@ -87,10 +93,10 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
         "run": str(run.path),
         "command": record.command,
         "seed": record.options.seed,
-        "verdict": None if verdict is None else word(verdict),
-        "sentence": None if verdict is None else sentence(verdict),
+        "verdict": None if verdict is None else verdict_name(verdict),
+        "sentence": None if verdict is None else verdict_message(verdict),
         "notes": {name: each.note for name, each in verdicts.items() if isinstance(each, Valid)},
-        "warnings": shortfalls(record, journal.events, history),
+        "warnings": coverage_warnings(record, journal.events, history),
         "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
         "metrics": {name: asdict(metric) for name, metric in metrics.items()},
         "reasons": [asdict(reason) for reason in reasons_of(history)],
@@ -100,26 +106,26 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
 
 def open_report(target: str, store: Path, *, model: str | None, workload: str | None) -> ExitCode:
     """Open the report of a run or a file, after writing it if need be; 0 whatever the verdict."""
-    from hearsay.report.page import runs_only_our_script  # noqa: PLC0415  Slow to import.
+    from hearsay.report.page import has_trusted_csp  # noqa: PLC0415  Slow to import.
 
-    typed = "--model" if model else "--workload" if workload else ""
+    flag = "--model" if model else "--workload" if workload else ""
     if (file := history_file(target, store)) is None:
-        if typed:
-            raise BadInput(f"{typed}: works only for history files, and {target} is not a file")
+        if flag:
+            raise BadInput(f"{flag}: works only for history files, and {target} is not a file")
         page = RunStore(store).find(target).report
-        is_there = runs_only_our_script(page)
+        is_current = has_trusted_csp(page)
     else:
-        page = report_of(file)
+        page = report_path(file)
         # An older report may show another history.  A pipe is new each time.
-        is_there = runs_only_our_script(page) and not typed and not is_pipe(file)
-        is_there = is_there and page.stat().st_mtime >= file.stat().st_mtime
-    if not is_there:
-        with waiting() as progress:
-            judged = check(
+        is_current = has_trusted_csp(page) and not flag and not is_pipe(file)
+        is_current = is_current and page.stat().st_mtime >= file.stat().st_mtime
+    if not is_current:
+        with show_progress() as progress:
+            result = check(
                 target, model=model, workload=workload, store=store, report=True, progress=progress
             )
-        if judged.no_report:
-            raise ReportError(judged.no_report)
+        if result.no_report:
+            raise ReportError(result.no_report)
     console = Terminal()
     console.print(f"report  {page}")
     open_in_browser(page, console)
@@ -138,18 +144,18 @@ def open_in_browser(report: Path, console: Console) -> None:
         os.dup2(output, 1)
         os.close(output)
     if not is_open:
-        said = "No browser was found; set $BROWSER to your browser's command."
-        console.print(said, style="yellow")
+        message = "No browser was found; set $BROWSER to your browser's command."
+        console.print(message, style="yellow")
 
 
 def _operation_table(history: History) -> Table:
-    measured = stats(history)
+    statistics = stats(history)
     table = Table("function", "ok", "failed", "unknown", "p50 ms", "p99 ms", "max ms")
-    for f, counts in measured.by_function.items():
-        took = measured.latency.get(f)
-        times = () if took is None else (took.p50, took.p99, took.max)
+    for f, counts in statistics.by_function.items():
+        latency = statistics.latency.get(f)
+        times_ns = () if latency is None else (latency.p50, latency.p99, latency.max)
         numbers = (f"{count:,}" for count in (counts.ok, counts.failed, counts.unknown))
-        table.add_row(f, *numbers, *(f"{ns / 1e6:.1f}" for ns in times))
+        table.add_row(f, *numbers, *(f"{ns / 1e6:.1f}" for ns in times_ns))
     return table
 
 

@@ -9,18 +9,18 @@ from typing import Final, TextIO, TypeAlias
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import writing
+from hearsay.base.files import wrap_os_errors
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
-from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
+from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
 from hearsay.cli.terminal import print_error
 from hearsay.export.dot import dot
 from hearsay.export.shiviz import shiviz
 from hearsay.export.table import write_csv, write_parquet
 from hearsay.export.timelines import perfetto
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formats.exported import export
 from hearsay.histories.quantities import format_count
 from hearsay.judging.analysis import analyze
@@ -36,10 +36,10 @@ The export includes only some messages, and needs the check to pick those sent n
 
 STANDARD_OUTPUT: Final = "-"
 
-Write: TypeAlias = Callable[[TextIO, Path], None]
+Writer: TypeAlias = Callable[[TextIO, Path], None]
 """A function that writes an export to an open text file or, for binary formats, to its path."""
-Prepare: TypeAlias = Callable[[LoadedHistory], Write]
-"""A function that validates and converts a history, and returns the ``Write`` for it.
+Exporter: TypeAlias = Callable[[LoadedHistory], Writer]
+"""A function that validates and converts a history, and returns the ``Writer`` for it.
 
 It runs before the output file is created, so an error leaves no file behind.
 """
@@ -49,7 +49,7 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
     """Write a run or history file (``target``) in the format ``to``; print the output's path."""
     if to not in FORMATS:
         is_file = history_file(target, store) is not None
-        known = [name for name in FORMATS if not (is_file and name in OF_RUNS)]
+        known = [name for name in FORMATS if not (is_file and name in RUN_ONLY_FORMATS)]
         raise BadOption("--to", not_one_of(to, known))
     suffix, prepare = FORMATS[to]
     if out == STANDARD_OUTPUT and to == "parquet":
@@ -62,16 +62,16 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
     path = Path(out if out is not None else f"{source.name}.{suffix}")
     if out is None and (path.is_symlink() or (source.run is None and path.exists())):
         raise BadInput(f"{path}: already exists; to overwrite it, name it with --out")
-    with writing(path), path.open("w", encoding="utf-8", newline="") as file:
+    with wrap_os_errors(path), path.open("w", encoding="utf-8", newline="") as file:
         write(file, path)
     print(path)
     return ExitCode.VALID
 
 
-def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
+def _text_exporter(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Exporter:
     """Build the exporter for a text format; it writes each string from ``make``, then ``end``."""
 
-    def prepare(source: LoadedHistory) -> Write:
+    def prepare(source: LoadedHistory) -> Writer:
         pieces = make(source)
         return lambda file, _: file.writelines(f"{piece}{end}" for piece in pieces)
 
@@ -80,9 +80,9 @@ def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Pr
 
 def _edn(source: LoadedHistory) -> Iterable[str]:
     """Return the lines for Jepsen's tools, and say what the format cannot carry."""
-    opened = next((event for event in source.events[:1] if isinstance(event, Opened)), None)
-    lines, inexact = export(source.history, form_of(opened), source.events if opened else ())
-    fate = "is in the field :hearsay" if opened else "is lost"
+    opened = next((event for event in source.events[:1] if isinstance(event, JournalHeader)), None)
+    lines, inexact = export(source.history, codec_of(opened), source.events if opened else ())
+    outcome = "is in the field :hearsay" if opened else "is lost"
     if opened:
         print_error(
             "note: the run's options, and what happened to its nodes, are in entries with :f"
@@ -92,7 +92,7 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
         print_error(
             f"note: Jepsen's fields cannot hold all of {format_count(inexact, 'operation')},"
             " such as a"
-            f" read of an absent key, or the value that a failed cas found; the rest {fate}"
+            f" read of an absent key, or the value that a failed cas found; the rest {outcome}"
         )
     if moved := sum(op.left_by is not None for op in source.history.ops):
         print_error(
@@ -105,11 +105,11 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
     return lines
 
 
-def _csv(source: LoadedHistory) -> Write:
+def _csv(source: LoadedHistory) -> Writer:
     return lambda file, _: write_csv(source.history, file)
 
 
-def _parquet(source: LoadedHistory) -> Write:
+def _parquet(source: LoadedHistory) -> Writer:
     return lambda _, path: write_parquet(source.history, path)
 
 
@@ -134,15 +134,18 @@ def _shiviz(source: LoadedHistory) -> Iterable[str]:
     return shiviz(messages_of(analysis).arrows, analysis.traces)
 
 
-OF_RUNS: Final = ("shiviz", "dot")
+RUN_ONLY_FORMATS: Final = ("shiviz", "dot")
 """The formats that work only for runs, because they need traces or a verdict."""
 
-FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
-    "perfetto": ("perfetto.json", _text(lambda it: perfetto(it.history, it.traces), end="")),
-    "edn": ("edn", _text(_edn)),
-    "shiviz": ("shiviz.log", _text(_shiviz)),
+FORMATS: Final[Mapping[str, tuple[str, Exporter]]] = {
+    "perfetto": (
+        "perfetto.json",
+        _text_exporter(lambda it: perfetto(it.history, it.traces), end=""),
+    ),
+    "edn": ("edn", _text_exporter(_edn)),
+    "shiviz": ("shiviz.log", _text_exporter(_shiviz)),
     "csv": ("csv", _csv),
     "parquet": ("parquet", _parquet),
-    "dot": ("dot", _text(_dot)),
+    "dot": ("dot", _text_exporter(_dot)),
 }
-"""Maps each format name to its file suffix and its ``Prepare`` function."""
+"""Maps each format name to its file suffix and its ``Exporter`` function."""

@@ -17,27 +17,27 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import MS
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.verdict import Invalid
-from hearsay.cli.inspecting.no_match import say_no_match
+from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.inspecting.source import read_source
-from hearsay.cli.inspecting.time_window import AROUND_FAILURE, Part, part_around
+from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.call import Failed, Indeterminate, Ok, function_of
 from hearsay.histories.journal import read_journal
 from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import (
-    clock_for,
     describe_call,
     describe_outcome,
     event_number,
+    time_formatter_for,
 )
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import format_count
 from hearsay.judging.inspector import read_traces
-from hearsay.report.data import Story, keys_in
+from hearsay.report.data import Narrative, keys_in
 from hearsay.report.log import SOURCES, read_run_log
 from hearsay.report.node_logs import LogLine
-from hearsay.report.story import MARGIN_NS, story_of
+from hearsay.report.story import MARGIN_NS, narrative_of
 from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
@@ -47,7 +47,7 @@ OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
 _JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
 _COLOURS: Final = {"faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
 _OUTCOME_COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
-_OF_OPERATIONS: Final = {
+_OP_FILTERS: Final = {
     "keys": "--key",
     "processes": "--process",
     "nodes": "--node",
@@ -55,7 +55,7 @@ _OF_OPERATIONS: Final = {
     "outcomes": "--outcome",
 }
 _FILTERS: Final = {
-    **_OF_OPERATIONS,
+    **_OP_FILTERS,
     "who": "--who",
     "sources": "--only",
     "begin_s": "--from",
@@ -83,7 +83,7 @@ class LogSelection:
     functions: tuple[str, ...] = ()
     outcomes: tuple[str, ...] = ()
 
-    def check(self) -> None:
+    def validate(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
             raise BadOption(
@@ -100,7 +100,7 @@ class LogSelection:
             if outcome not in OUTCOMES and outcome not in _JEPSENS_OUTCOMES:
                 raise BadOption("--outcome", not_one_of(outcome, OUTCOMES))
 
-    def accepts_op(self, op: Op, part: Part | None) -> bool:
+    def accepts_op(self, op: Op, window: Window | None) -> bool:
         kinds = tuple(OUTCOMES[_JEPSENS_OUTCOMES.get(name, name)] for name in self.outcomes)
         return (
             (not self.keys or not set(keys_in(op.call)).isdisjoint(self.keys))
@@ -111,49 +111,49 @@ class LogSelection:
             and (not kinds or isinstance(op.outcome, kinds))
             and (self.begin_s is None or op.completed >= self.begin_s * 1e9)
             and (self.end_s is None or op.invoked <= self.end_s * 1e9)
-            and (part is None or part.shows(op))
+            and (window is None or window.includes(op))
         )
 
-    def accepts_line(self, line: LogLine, part: Part | None) -> bool:
+    def accepts_line(self, line: LogLine, window: Window | None) -> bool:
         return (
             (self.begin_s is None or line.at >= self.begin_s * 1e9)
             and (self.end_s is None or line.at <= self.end_s * 1e9)
-            and (part is None or part.begin <= line.at <= part.end)
+            and (window is None or window.begin_ns <= line.at <= window.end_ns)
             and (line.at != FOREVER or not self.begin_s)
-            and (not self.who or not line.who or not _concerned(line).isdisjoint(self.who))
+            and (not self.who or not line.who or not _actors_of(line).isdisjoint(self.who))
             and (not self.sources or line.source in self.sources)
         )
 
 
-def show_log(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
+def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
     """Print the selected part of a run or a file; the exit code is 0 whatever the verdict."""
-    wanted.check()
-    reasons = [option for field, option in _OF_OPERATIONS.items() if getattr(wanted, field)]
+    selection.validate()
+    reasons = [option for field, option in _OP_FILTERS.items() if getattr(selection, field)]
     reasons += [] if history_file(target, store) is None else ["a history file"]
-    others = [source for source in wanted.sources if source != "operations"]
+    others = [source for source in selection.sources if source != "operations"]
     if reasons and others:
         raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
-    if reasons or (wanted.sources and not others):
-        _show_operations(target, replace(wanted, sources=()), store, as_json=as_json)
+    if reasons or (selection.sources and not others):
+        _show_operations(target, replace(selection, sources=()), store, as_json=as_json)
         return ExitCode.VALID
     run = RunStore(store).find(target)
-    is_plain = wanted == LogSelection(within_ms=wanted.within_ms) and not as_json
-    if is_plain and (story := _story(run, wanted.within_ms)):
-        Terminal().print(f"{story.title} (* marks the proof):", style="bold")
-        _print(story.lines)
-        Terminal().print(AROUND_FAILURE, style="dim")
+    is_unfiltered = selection == LogSelection(within_ms=selection.within_ms) and not as_json
+    if is_unfiltered and (narrative := _failure_narrative(run, selection.within_ms)):
+        Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
+        _print(narrative.lines)
+        Terminal().print(AROUND_FAILURE_HINT, style="dim")
     else:
-        _show_lines(run, wanted, as_json=as_json)
+        _show_lines(run, selection, as_json=as_json)
     return ExitCode.VALID
 
 
-def _story(run: RunDirectory, within_ms: float) -> Story | None:
+def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
     if not isinstance(verdict := run.read_verdict(), Invalid):
         return None
     journal = read_journal(run.journal)
     history = history_of(journal)
     traces = read_traces(run, journal)
-    return story_of(
+    return narrative_of(
         verdict.anomalies[0], run, history, journal.events, traces, margin_ns=round(within_ms * MS)
     )
 
@@ -167,79 +167,81 @@ def _print(lines: Iterable[LogLine]) -> None:
         console.print(text, style="bold" if line.is_proof else _COLOURS.get(line.source))
 
 
-def _show_lines(run: RunDirectory, wanted: LogSelection, *, as_json: bool) -> None:
+def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) -> None:
     log = read_run_log(run)
-    part = None
-    require_known("--who", wanted.who, (who for line in log for who in _concerned(line)))
-    if wanted.around is not None:
+    window = None
+    require_known("--who", selection.who, (who for line in log for who in _actors_of(line)))
+    if selection.around is not None:
         history = history_of(read_journal(run.journal))
-        part = part_around(wanted.around, wanted.within_ms, run, history)
-    lines = _select("line", log, LogSelection.accepts_line, wanted, part, as_json=as_json)
-    marked = frozenset() if part is None else part.ops
-    shown = [replace(it, is_proof=True) if it.op in marked else it for it in lines[: wanted.first]]
+        window = window_around(selection.around, selection.within_ms, run, history)
+    lines = _select("line", log, LogSelection.accepts_line, selection, window, as_json=as_json)
+    marked = frozenset() if window is None else window.ops
+    shown = [
+        replace(it, is_proof=True) if it.op in marked else it for it in lines[: selection.first]
+    ]
     if as_json:
         for line in shown:
             print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
         return
     _print(shown)
     if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
-        left_out = format_count(untimed, "log line")
-        Terminal().print(f"({left_out} without a time; '--only log' shows them)", style="dim")
+        omitted = format_count(untimed, "log line")
+        Terminal().print(f"({omitted} without a time; '--only log' shows them)", style="dim")
 
 
-def _show_operations(target: str, wanted: LogSelection, store: Path, *, as_json: bool) -> None:
+def _show_operations(target: str, selection: LogSelection, store: Path, *, as_json: bool) -> None:
     source = read_source(target, store)
-    part = None
+    window = None
     ops = source.history.ops
-    require_known("--key", wanted.keys, (key for op in ops for key in keys_in(op.call)))
-    require_known("--process", wanted.processes, (op.process for op in ops))
-    require_known("--node", wanted.nodes, (op.node for op in ops if op.node))
+    require_known("--key", selection.keys, (key for op in ops for key in keys_in(op.call)))
+    require_known("--process", selection.processes, (op.process for op in ops))
+    require_known("--node", selection.nodes, (op.node for op in ops if op.node))
     require_known(
-        "--who", wanted.who, (it for op in ops for it in (f"p{op.process}", op.node) if it)
+        "--who", selection.who, (it for op in ops for it in (f"p{op.process}", op.node) if it)
     )
-    require_known("--f", wanted.functions, (function_of(op.call) for op in ops))
-    if wanted.around is not None:
-        part = part_around(wanted.around, wanted.within_ms, source.run, source.history)
-    chosen = _select("operation", ops, LogSelection.accepts_op, wanted, part, as_json=as_json)
-    shown = chosen[: wanted.first]
+    require_known("--f", selection.functions, (function_of(op.call) for op in ops))
+    if selection.around is not None:
+        window = window_around(selection.around, selection.within_ms, source.run, source.history)
+    chosen = _select("operation", ops, LogSelection.accepts_op, selection, window, as_json=as_json)
+    shown = chosen[: selection.first]
     if as_json:
         for op in shown:
             print(json.dumps(to_builtins(to_json(op))))
     elif chosen:
         console = Terminal()
-        left_out = len(chosen) - len(shown)
+        omitted = len(chosen) - len(shown)
         if shown:
-            console.print(_table(shown, frozenset() if part is None else part.ops))
-        said = format_count(len(shown), "operation")
-        console.print(said + (f", {left_out:,} more" if left_out else ""))
+            console.print(_table(shown, frozenset() if window is None else window.ops))
+        message = format_count(len(shown), "operation")
+        console.print(message + (f", {omitted:,} more" if omitted else ""))
 
 
 def _select(
     noun: str,
     rows: Sequence[Row],
-    accepts: Callable[[LogSelection, Row, Part | None], bool],
-    wanted: LogSelection,
-    part: Part | None,
+    accepts: Callable[[LogSelection, Row, Window | None], bool],
+    selection: LogSelection,
+    window: Window | None,
     *,
     as_json: bool,
 ) -> list[Row]:
     """Return the rows that are wanted; if there are none, say which filter is to blame."""
 
-    def select(some: LogSelection) -> list[Row]:
-        near = part if some.around == wanted.around else None
-        return [row for row in rows if accepts(some, row, near)]
+    def select(candidate: LogSelection) -> list[Row]:
+        candidate_window = window if candidate.around == selection.around else None
+        return [row for row in rows if accepts(candidate, row, candidate_window)]
 
-    if not (chosen := select(wanted)):
-        say_no_match(noun, wanted, _FILTERS, lambda it: len(select(it)), as_json=as_json)
+    if not (chosen := select(selection)):
+        print_no_match(noun, selection, _FILTERS, lambda it: len(select(it)), as_json=as_json)
     return chosen
 
 
-def _concerned(line: LogLine) -> set[str]:
+def _actors_of(line: LogLine) -> set[str]:
     return set(line.who.split(",")) - {""}
 
 
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
-    clock = clock_for(ops)
+    clock = time_formatter_for(ops)
     has_nodes = any(op.node for op in ops)
     table = Table(
         "op", "process", *(["node"] if has_nodes else []), "from", "to", "took ms", "call", "answer"

@@ -13,9 +13,9 @@ from hearsay.histories.quantities import format_count
 _UNSET: Final = (None, ())
 
 
-def say_no_match(
+def print_no_match(
     noun: str,
-    wanted: Any,
+    selection: Any,
     options: Mapping[str, str],
     count: Callable[[Any], int],
     *,
@@ -25,24 +25,26 @@ def say_no_match(
 
     Args:
         noun: The thing that is listed, such as "run".
-        wanted: A dataclass of the options as typed; an unset filter is ``None`` or ``()``.
-        options: The option, such as "--key", for each field of ``wanted`` that is a filter.
+        selection: A dataclass of the options as typed; an unset filter is ``None`` or ``()``.
+        options: The option, such as "--key", for each field of ``selection`` that is a filter.
         count: Returns how many things some options select.
         as_json: If true, print to standard error.
     """
-    given = {field: value for field in options if (value := getattr(wanted, field)) not in _UNSET}
+    given = {
+        field: value for field in options if (value := getattr(selection, field)) not in _UNSET
+    }
     unset = {f: () if isinstance(it, tuple) else None for f, it in given.items()}
-    everything = replace(wanted, **unset)
-    said = f"There are no {noun}s."
-    if total := count(everything):
-        alone = [it for it in given if not count(replace(everything, **{it: given[it]}))]
-        typed = [_typed(options[field], given[field]) for field in alone or given]
-        named = ", nor ".join(typed) if alone else f"{' and '.join(typed)} together"
-        said = f"No {noun} matches {named} (out of {format_count(total, noun)})."
-    Terminal(stderr=as_json).print(said)
+    unfiltered = replace(selection, **unset)
+    message = f"There are no {noun}s."
+    if total := count(unfiltered):
+        unmatched = [it for it in given if not count(replace(unfiltered, **{it: given[it]}))]
+        flags = [_format_flag(options[field], given[field]) for field in unmatched or given]
+        joined = ", nor ".join(flags) if unmatched else f"{' and '.join(flags)} together"
+        message = f"No {noun} matches {joined} (out of {format_count(total, noun)})."
+    Terminal(stderr=as_json).print(message)
 
 
-def _typed(option: str, value: object) -> str:
+def _format_flag(option: str, value: object) -> str:
     values = value if isinstance(value, tuple) else (value,)
-    words = (f"{it:g}" if isinstance(it, float) else shlex.quote(str(it)) for it in values)
-    return " ".join(f"{option} {word}" for word in words)
+    args = (f"{it:g}" if isinstance(it, float) else shlex.quote(str(it)) for it in values)
+    return " ".join(f"{option} {arg}" for arg in args)

@@ -15,25 +15,25 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.base.durations import nanoseconds_in
+from hearsay.base.durations import parse_nanos
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
-from hearsay.cli.inspecting.no_match import say_no_match
+from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.terminal import Terminal, print_text
 from hearsay.histories.quantities import format_count
-from hearsay.nemesis.kinds import FAULT_KINDS, why_unknown
+from hearsay.nemesis.kinds import FAULT_KINDS, unknown_kind_message
 from hearsay.report.text import COLOURS
-from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
-from hearsay.runs.limits import not_a_bug, require_known
-from hearsay.runs.prune import GIB, LARGE, MIB, prune
+from hearsay.runs.index import UNCHECKED, UNREADABLE, VERDICTS, RunFilter, RunIndex, RunSummary
+from hearsay.runs.limits import require_known, unknown_bug_message
+from hearsay.runs.prune import GIB, LARGE_STORE_BYTES, MIB, prune
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
-from hearsay.workloads.catalogue import names_of_workloads
+from hearsay.workloads.catalogue import workload_names
 
 _ISO: Final = "%Y-%m-%dT%H:%M:%SZ"
 
-KEEP: Final = 10
+DEFAULT_KEEP: Final = 10
 """``--prune`` spares this many of the latest runs, unless told otherwise."""
 
 _FILTERS: Final = {name: f"--{name}" for name in RunFilter.__dataclass_fields__}
@@ -74,22 +74,22 @@ class RunsOptions:
             raise BadOption(
                 "--limit", "cannot be combined with --prune; use --keep N to keep the latest N runs"
             )
-        if self.verdict is not None and self.verdict not in WORDS:
-            raise BadOption("--verdict", not_one_of(self.verdict, WORDS))
+        if self.verdict is not None and self.verdict not in VERDICTS:
+            raise BadOption("--verdict", not_one_of(self.verdict, VERDICTS))
         return RunFilter(
             verdict=self.verdict,
             system=self.system,
             workload=self.workload,
             fault=self.fault,
             bug=self.bug,
-            since=None if self.since is None else moment("--since", self.since),
-            until=None if self.until is None else moment("--until", self.until),
+            since=None if self.since is None else parse_time_bound("--since", self.since),
+            until=None if self.until is None else parse_time_bound("--until", self.until),
             campaign=self.campaign,
             text=self.text,
         )
 
 
-def moment(option: str, text: str) -> str:
+def parse_time_bound(option: str, text: str) -> str:
     """Return the time that ``text`` means, as a prefix of an ISO timestamp.
 
     ``text`` is either such a prefix or a duration before now, such as "12h".
@@ -97,28 +97,28 @@ def moment(option: str, text: str) -> str:
     Raises:
         BadInput: It is neither; the message names ``option``.
     """
-    if (ago := nanoseconds_in(text)) is not None and ago >= 0:
+    if (ago_ns := parse_nanos(text)) is not None and ago_ns >= 0:
         try:
-            return (utc_now() - timedelta(microseconds=ago // 1_000)).strftime(_ISO)
+            return (utc_now() - timedelta(microseconds=ago_ns // 1_000)).strftime(_ISO)
         except OverflowError as error:
             raise BadOption(option, f"{text!r} is too long ago") from error
-    if not _begins_a_time(text):
+    if not _is_timestamp_prefix(text):
         raise BadOption(
             option, f"{text!r} is not a time such as 2026-11-28, 2026-11-28T10:15, 12h or 7d"
         )
     return text
 
 
-def _begins_a_time(text: str) -> bool:
-    whole = text + "0000-01-01T00:00:00Z"[len(text) :]
+def _is_timestamp_prefix(text: str) -> bool:
+    padded = text + "0000-01-01T00:00:00Z"[len(text) :]
     try:
-        datetime.strptime(whole, _ISO)  # noqa: DTZ007  Only to see if it parses.
+        datetime.strptime(padded, _ISO)  # noqa: DTZ007  Only to see if it parses.
     except ValueError:
         return False
     return len(text) >= len("2026")
 
 
-def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
+def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     """List the selected runs, oldest first; with ``--prune``, delete them instead.
 
     Return 0, because nothing is judged.
@@ -126,131 +126,131 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     Raises:
         BadInput: An option is wrong, or there is no store.
     """
-    which = chosen.filter()
+    run_filter = options.filter()
     if not store.is_dir():
         raise BadInput(f"there is no store in {store}; 'hearsay run' makes one")
     with closing(RunIndex(store)) as index:
-        if chosen.rebuild:
+        if options.rebuild:
             index.rebuild()
         else:
             index.refresh()
-        _require_names(which, index)
-        found = index.search(which, limit=chosen.limit or -1)[::-1]
-        if not found:
-            say_no_match(
-                "run", chosen, _FILTERS, lambda it: index.count(it.filter()), as_json=as_json
+        _require_names(run_filter, index)
+        runs = index.search(run_filter, limit=options.limit or -1)[::-1]
+        if not runs:
+            print_no_match(
+                "run", options, _FILTERS, lambda it: index.count(it.filter()), as_json=as_json
             )
-        hint = _hint(store, index.size())
-    if chosen.prune:
-        return _prune(chosen, which, store, as_json=as_json)
+        hint = _prune_hint(store, index.size_bytes())
+    if options.prune:
+        return _prune(options, run_filter, store, as_json=as_json)
     if as_json:
-        print(json.dumps([_plain(store, run) for run in found], indent=2))
+        print(json.dumps([_to_json(store, run) for run in runs], indent=2))
         return ExitCode.VALID
-    if found:
-        _print_table(found)
+    if runs:
+        _print_table(runs)
     if hint:
         Terminal().print(hint, style="yellow")
     return ExitCode.VALID
 
 
-def _require_names(which: RunFilter, index: RunIndex) -> None:
+def _require_names(run_filter: RunFilter, index: RunIndex) -> None:
     """Raise ``BadInput`` if a filter names an unknown system, workload, fault, bug or campaign.
 
     A name counts as known if Hearsay defines it or a stored run uses it.
     """
-    workload = which.workload
-    fault = which.fault
-    bug = which.bug
-    campaign = which.campaign
-    if which.system and not index.count(RunFilter(system=which.system)):
-        require_known("--system", [which.system], (*SYSTEMS, *index.values("system")))
-    known = names_of_workloads()
+    workload = run_filter.workload
+    fault = run_filter.fault
+    bug = run_filter.bug
+    campaign = run_filter.campaign
+    if run_filter.system and not index.count(RunFilter(system=run_filter.system)):
+        require_known("--system", [run_filter.system], (*SYSTEMS, *index.distinct("system")))
+    known = workload_names()
     if workload and workload not in known and not index.count(RunFilter(workload=workload)):
         raise BadOption("--workload", not_one_of(workload, known))
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
-        raise BadOption("--fault", why_unknown(fault, FAULT_KINDS))
+        raise BadOption("--fault", unknown_kind_message(fault, FAULT_KINDS))
     if (
         bug
         and bug not in {*(bugs := bugs_of(BUILT_IN)), "none", "any"}
         and not index.count(RunFilter(bug=bug))
     ):
-        raise BadOption("--bug", not_a_bug(bug, bugs))
+        raise BadOption("--bug", unknown_bug_message(bug, bugs))
     if campaign:
-        require_known("--campaign", [campaign], index.values("campaign"))
+        require_known("--campaign", [campaign], index.distinct("campaign"))
 
 
 def warn_if_large(store: Path, console: Console) -> None:
     """Print how to delete runs, if they use a lot of disk space."""
     with suppress(EnvironmentFailure), closing(RunIndex(store)) as index:
         index.refresh()
-        if hint := _hint(store, index.size()):
+        if hint := _prune_hint(store, index.size_bytes()):
             console.print(hint, style="yellow")
 
 
-def _hint(store: Path, size: int) -> str:
-    if size < LARGE:
+def _prune_hint(store: Path, size_bytes: int) -> str:
+    if size_bytes < LARGE_STORE_BYTES:
         return ""
-    return f"The runs in {store} take {_room(size)}. 'hearsay runs --prune' deletes old ones."
+    return f"The runs in {store} take {_format_size(size_bytes)}. 'hearsay runs --prune' deletes old ones."
 
 
-def _room(size: int) -> str:
-    return f"{size / GIB:,.1f} GiB" if size >= GIB else f"{size / MIB:,.1f} MiB"
+def _format_size(size_bytes: int) -> str:
+    return f"{size_bytes / GIB:,.1f} GiB" if size_bytes >= GIB else f"{size_bytes / MIB:,.1f} MiB"
 
 
-def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool) -> ExitCode:
+def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json: bool) -> ExitCode:
     deleted = prune(
         store,
-        which,
-        keep=KEEP if chosen.keep is None else chosen.keep,
-        size_max=round((chosen.under_gib or 0) * GIB),
+        run_filter,
+        keep=DEFAULT_KEEP if options.keep is None else options.keep,
+        max_bytes=round((options.under_gib or 0) * GIB),
     )
     if as_json:
-        print(json.dumps([_plain(store, run) for run in deleted], indent=2))
+        print(json.dumps([_to_json(store, run) for run in deleted], indent=2))
         return ExitCode.VALID
     with closing(RunIndex(store)) as index:
         index.refresh()  # If the disk was full, ``prune`` updated only an index in memory.
         left = index.count()
-        size = index.size()
-        spared = Counter(run.verdict for run in index.search(which))
-    freed = sum(run.size for run in deleted)
+        size_bytes = index.size_bytes()
+        kept = Counter(run.verdict for run in index.search(run_filter))
+    freed_bytes = sum(run.size for run in deleted)
     print_text(
-        f"Deleted {format_count(len(deleted), 'run')} ({_room(freed)}); "
-        f"{format_count(left, 'run')} ({_room(size)}) remain."
+        f"Deleted {format_count(len(deleted), 'run')} ({_format_size(freed_bytes)}); "
+        f"{format_count(left, 'run')} ({_format_size(size_bytes)}) remain."
     )
     for verdict in ("inconclusive", "invalid"):
-        if spared[verdict] and which.verdict is None:
+        if kept[verdict] and run_filter.verdict is None:
             print_text(
-                f"Kept {format_count(spared[verdict], f'{verdict} run')}. To delete such runs, add"
+                f"Kept {format_count(kept[verdict], f'{verdict} run')}. To delete such runs, add"
                 f" --keep 0 --verdict {verdict}."
             )
-    if spared[UNREADABLE]:
+    if kept[UNREADABLE]:
         print_text(
-            f"Kept {format_count(spared[UNREADABLE], 'folder')} that Hearsay cannot read as runs."
+            f"Kept {format_count(kept[UNREADABLE], 'folder')} that Hearsay cannot read as runs."
         )
-    if spared[NOT_JUDGED]:
+    if kept[UNCHECKED]:
         print_text(
-            f"Kept {format_count(spared[NOT_JUDGED], 'run')} without"
+            f"Kept {format_count(kept[UNCHECKED], 'run')} without"
             " a verdict. Such runs may still be"
             " running, so --prune deletes them only after a day without changes."
         )
     return ExitCode.VALID
 
 
-def _print_table(found: Sequence[RunSummary]) -> None:
-    has_bugs = any(run.bug for run in found)
+def _print_table(runs: Sequence[RunSummary]) -> None:
+    has_bugs = any(run.bug for run in runs)
     table = Table(
         "run", "verdict", "system", "workload", "nodes", "faults", *(["bug"] if has_bugs else [])
     )
-    for run in found:
+    for run in runs:
         table.add_row(
             run.title,
             Text(run.verdict, style=COLOURS.get(run.verdict, "yellow")),
-            *(() if run.verdict == UNREADABLE else _setup(run)),
+            *(() if run.verdict == UNREADABLE else _config_cells(run)),
         )
     Terminal().print(table)
 
 
-def _setup(run: RunSummary) -> tuple[str, ...]:
+def _config_cells(run: RunSummary) -> tuple[str, ...]:
     # ``--json`` has the whole path of a user's file, and the variable even if it is the usual one.
     system = Path(run.system or BUILT_IN).name.removesuffix(":system")
     return (
@@ -268,7 +268,7 @@ def _faults(kinds: Sequence[str]) -> str:
     return ", ".join(kinds) or "none"
 
 
-def _plain(store: Path, run: RunSummary) -> dict[str, object]:
+def _to_json(store: Path, run: RunSummary) -> dict[str, object]:
     return {
         "run": str((store / run.name).resolve()),
         "started": run.started,
@@ -280,7 +280,7 @@ def _plain(store: Path, run: RunSummary) -> dict[str, object]:
         "bug": run.bug or None,
         "simulated": run.simulated,
         "campaign": run.campaign or None,
-        "verdict": None if run.verdict == NOT_JUDGED else run.verdict,
+        "verdict": None if run.verdict == UNCHECKED else run.verdict,
         "sentence": run.sentence or None,
         "found": list(run.found),
     }

@@ -12,7 +12,7 @@ import uvicorn
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.terminal import Terminal
-from hearsay.web.app import pages
+from hearsay.web.app import create_app
 
 LOOPBACK: Final = "127.0.0.1"
 
@@ -36,7 +36,7 @@ def serve_store(store: Path, port: int) -> ExitCode:
         address = f"http://{LOOPBACK}:{listener.getsockname()[1]}/"
         Terminal().print(f"serving {store.resolve()} at {address} (Ctrl-C stops it)")
         server = uvicorn.Server(
-            uvicorn.Config(pages(store.resolve()), log_level="warning", access_log=False)
+            uvicorn.Config(create_app(store.resolve()), log_level="warning", access_log=False)
         )
         with suppress(KeyboardInterrupt):
             server.run(sockets=[listener])

@@ -8,19 +8,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from hearsay.base.errors import BadInput
-from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.codecs.user_calls import UserCalls
-from hearsay.histories.formats.read import opening_of, read_history
-from hearsay.histories.formats.traces import traces_in
+from hearsay.histories.formats.codecs.user_calls import UserCallCodec
+from hearsay.histories.formats.read import read_header, read_history
+from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.judging.check_spec import NOTHING_ASKED, check_spec_of
+from hearsay.judging.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
 from hearsay.judging.inspector import read_traces
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.target import history_file, rereadable
+from hearsay.runs.target import history_file, spool_if_pipe
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,14 +37,14 @@ class LoadedHistory:
     traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
 
-def form_of(opened: Opened | None) -> Codec:
+def codec_of(opened: JournalHeader | None) -> Codec:
     """Return the form of a run's workload; without a run that we know, one that guesses."""
     if opened is None or not opened.workload:
-        return UserCalls(is_for_display=True)
+        return UserCallCodec(is_for_display=True)
     try:
-        return check_spec_of(NOTHING_ASKED, opened).codec
+        return check_spec_of(DEFAULT_CHECK_OPTIONS, opened).codec
     except BadInput:
-        return UserCalls(is_for_display=True)
+        return UserCallCodec(is_for_display=True)
 
 
 def read_source(target: str, store: Path, *, with_traces: bool = False) -> LoadedHistory:
@@ -55,12 +55,12 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         HistoryError: The file, the journal or a trace is malformed.
     """
     if (path := history_file(target, store)) is not None:
-        if traces_in(path):
+        if find_traces(path):
             command = shlex.join(("hearsay", "check", str(path)))
             raise BadInput(f"{path} holds no history, but traces; try: {command}")
-        with rereadable(path) as file:
-            reading = read_history(file, form_of(opening_of(file)))
-        return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)
+        with spool_if_pipe(path) as file:
+            parsed = read_history(file, codec_of(read_header(file)))
+        return LoadedHistory(name=path.stem, history=parsed.history, events=parsed.events)
     run = RunStore(store).find(target)
     journal = read_journal(run.journal)
     return LoadedHistory(

@@ -14,7 +14,7 @@ from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.mistakes import BUNDLED
+from hearsay.base.mistakes import BUNDLED_DIR
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.runs.system_table import SYSTEMS
@@ -24,7 +24,7 @@ STARTER: Final = "my_system.py"
 
 
 @dataclass(frozen=True, slots=True)
-class About:
+class SystemInfo:
     """The description of a bundled system, as read from its Python file.
 
     Attributes:
@@ -43,11 +43,11 @@ class About:
 
     @property
     def settings(self) -> str:
-        typed = " ".join(f"{name}={'|'.join(values)}" for name, values in self.options.items())
-        return typed and f"Options: {typed}"
+        pairs = " ".join(f"{name}={'|'.join(values)}" for name, values in self.options.items())
+        return pairs and f"Options: {pairs}"
 
 
-def about(name: str) -> About:
+def read_system_info(name: str) -> SystemInfo:
     """Read the description of a system that comes with Hearsay.
 
     The system's Python file is parsed, not imported, because the database's client library may not
@@ -65,7 +65,7 @@ def about(name: str) -> About:
         if isinstance(line, ast.AnnAssign) and isinstance(line.target, ast.Name) and line.value
         if not hasattr(System, line.target.id)
     }
-    return About(name, (ast.get_docstring(tree) or "").strip(), options)
+    return SystemInfo(name, (ast.get_docstring(tree) or "").strip(), options)
 
 
 def file_of(name: str) -> Path:
@@ -94,18 +94,18 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     Raises:
         BadInput: No system has that name.
     """
-    known = [about(each) for each in ([name] if name else SYSTEMS)]
+    infos = [read_system_info(each) for each in ([name] if name else SYSTEMS)]
     if as_json:
-        print(json.dumps([asdict(one) for one in known], indent=2))
+        print(json.dumps([asdict(one) for one in infos], indent=2))
     elif name is None:
-        print_columns([(one.name, f"{one.summary} {one.settings}".rstrip()) for one in known])
+        print_columns([(one.name, f"{one.summary} {one.settings}".rstrip()) for one in infos])
     else:
-        print_docstring(known[0].text)
-        if options := known[0].options:
+        print_docstring(infos[0].text)
+        if options := infos[0].options:
             print_text("\nOptions (--set NAME=VALUE) with their values, the default first:\n")
             print_columns([(option, ", ".join(values)) for option, values in options.items()])
         print_text()
-        if "hearsay run" not in known[0].text:
+        if "hearsay run" not in infos[0].text:
             print_text(f"To test it:    hearsay run --system {name}")
         print_text(
             f"To change it:  hearsay list systems {name} --copy my_{name.replace('-', '_')}.py"
@@ -113,49 +113,53 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     return ExitCode.VALID
 
 
-def copy_system(name: str | None, to: Path) -> ExitCode:
-    """Copy the source file of the bundled system ``name`` to the path ``to``.
+def copy_system(name: str | None, destination: Path) -> ExitCode:
+    """Copy the source file of the bundled system ``name`` to the path ``destination``.
 
     Raises:
         BadInput: No system has that name, or there is such a file already.
     """
     if name is None:
         raise BadOption("--copy", f"name the system to copy: {', '.join(SYSTEMS)}")
-    return _write(_text_for(file_of(name), to), to)
+    return _write(_read_template(file_of(name), destination), destination)
 
 
-def write_start(to: Path) -> ExitCode:
-    """Write a template for a user's system to the file ``to``.
+def write_starter(destination: Path) -> ExitCode:
+    """Write a template for a user's system to the file ``destination``.
 
     Raises:
         BadInput: There is such a file already.
     """
-    return _write(starter_for(to), to)
+    return _write(starter_for(destination), destination)
 
 
-def starter_for(to: Path) -> bytes:
-    """Return the template for a user's system; raise ``BadInput`` if ``to`` cannot be its name."""
-    return _text_for(BUNDLED / "_start.py", to)
+def starter_for(destination: Path) -> bytes:
+    """Return the template for a user's system; raise ``BadInput`` if ``destination`` cannot be its name."""
+    return _read_template(BUNDLED_DIR / "_start.py", destination)
 
 
-def _text_for(source: Path, to: Path) -> bytes:
+def _read_template(source: Path, destination: Path) -> bytes:
     text = source.read_text(encoding="utf-8")
-    if to.suffix != ".py":
-        raise BadInput(f"{to}: the name of the file must end with .py")
-    if re.search(rf"^(import|from) {re.escape(to.stem)}[ .\n]", text, re.MULTILINE):
+    if destination.suffix != ".py":
+        raise BadInput(f"{destination}: the name of the file must end with .py")
+    if re.search(rf"^(import|from) {re.escape(destination.stem)}[ .\n]", text, re.MULTILINE):
         raise BadInput(
-            f"{to}: this name would shadow a package that the file imports; choose another"
+            f"{destination}: this name would shadow a package that the file imports; choose another"
         )
     return text.encode()
 
 
-def _write(text: bytes, to: Path) -> ExitCode:
+def _write(text: bytes, destination: Path) -> ExitCode:
     try:
-        with to.open("xb") as file:
+        with destination.open("xb") as file:
             file.write(text)
     except FileExistsError:
-        raise BadInput(f"{to} already exists, and is left as it is; choose another name") from None
+        raise BadInput(
+            f"{destination} already exists, and is left as it is; choose another name"
+        ) from None
     except OSError as error:
-        raise BadInput(f"{to}: cannot write it: {error.strerror}") from error
-    print_text(f"Wrote {to}. To test it: hearsay run --system {shlex.quote(str(to))}")
+        raise BadInput(f"{destination}: cannot write it: {error.strerror}") from error
+    print_text(
+        f"Wrote {destination}. To test it: hearsay run --system {shlex.quote(str(destination))}"
+    )
     return ExitCode.VALID

@@ -14,27 +14,29 @@ from hearsay.report.data import span_of
 from hearsay.runs.store import RunDirectory
 
 FAILURE: Final = "failure"
-AROUND_FAILURE: Final = (
+AROUND_FAILURE_HINT: Final = (
     "'--around failure' adds other keys, failed calls and all traces; '--from 0' shows everything."
 )
 """The note below what a failed run shows by default."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Part:
+class Window:
     """A time window of a run, in nanoseconds, and the indices of the operations to highlight."""
 
-    begin: float
-    end: float
+    begin_ns: float
+    end_ns: float
     ops: frozenset[int]
 
-    def shows(self, op: Op) -> bool:
+    def includes(self, op: Op) -> bool:
         """Return whether ``op`` is highlighted, or overlaps this time window."""
         ended = op.invoked if op.completed == FOREVER else op.completed
-        return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
+        return op.index in self.ops or (op.invoked <= self.end_ns and ended >= self.begin_ns)
 
 
-def part_around(around: str, within_ms: float, run: RunDirectory | None, history: History) -> Part:
+def window_around(
+    around: str, within_ms: float, run: RunDirectory | None, history: History
+) -> Window:
     """Return the window that the ``--around`` value selects, widened by ``within_ms`` each way.
 
     Raises:
@@ -46,8 +48,10 @@ def part_around(around: str, within_ms: float, run: RunDirectory | None, history
         op = history.op(int(around))
         began = op.invoked
         ended = op.invoked if op.completed == FOREVER else op.completed
-        return Part(
-            begin=began - within_ms * MS, end=ended + within_ms * MS, ops=frozenset({op.index})
+        return Window(
+            begin_ns=began - within_ms * MS,
+            end_ns=ended + within_ms * MS,
+            ops=frozenset({op.index}),
         )
     if around != FAILURE:
         problem = f"{around!r} is neither the number of an operation nor {FAILURE!r}"
@@ -58,5 +62,9 @@ def part_around(around: str, within_ms: float, run: RunDirectory | None, history
     first = verdict.anomalies[0]
     if (span := span_of(first, history)) is None:
         raise BadOption("--around", "the time of this run's failure is not known")
-    margin = within_ms * MS
-    return Part(begin=span.began - margin, end=span.ended + margin, ops=frozenset(first.evidence))
+    margin_ns = within_ms * MS
+    return Window(
+        begin_ns=span.began_ns - margin_ns,
+        end_ns=span.ended_ns + margin_ns,
+        ops=frozenset(first.evidence),
+    )

@@ -9,30 +9,30 @@ from typing import Any, Final, TypeAlias
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.loading import names_code
+from hearsay.base.loading import is_import_path
 from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.histories.call import Call
 from hearsay.histories.op import ProcessId
-from hearsay.runs.workload_file import load_workload, require_complete, stock_name, workloads_of
+from hearsay.runs.workload_file import load_workload, stock_name, validate_workload, workloads_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,
-    about,
     all_checkers,
     all_options,
+    describe_workload,
     is_stock,
-    names_of_workloads,
     workload,
+    workload_names,
 )
 from hearsay.workloads.generators.base import Context, Invoke
 from hearsay.workloads.options import Setting
-from hearsay.workloads.peers import meant_by
+from hearsay.workloads.peers import resolve_alias
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
-SAMPLE: Final = 1000
+SAMPLE_CALLS: Final = 1000
 """A user's workload is asked for this many calls, to find those that it does not declare."""
 
 _Defaults: TypeAlias = Mapping[str, Mapping[str, Setting]]
@@ -46,16 +46,16 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     Raises:
         BadInput: No workload has that name, or the user's code is wrong.
     """
-    known, defaults = _known(system)
-    if name is not None and names_code(name):
+    known, defaults = _load_workloads(system)
+    if name is not None and is_import_path(name):
         known = {name: load_workload(name)}
-    ours = set(map(stock_name, known))
-    others = [other for other, stock in names_of_workloads().items() if stock in ours]
-    others = [other for other in others if other not in known]
+    stock_names = set(map(stock_name, known))
+    aliases = [alias for alias, stock in workload_names().items() if stock in stock_names]
+    aliases = [alias for alias in aliases if alias not in known]
     if name is not None and name not in known:
-        if name not in others:
-            raise BadInput(not_one_of(name, (*known, *others)))
-        known[name] = _stock(name, defaults)
+        if name not in aliases:
+            raise BadInput(not_one_of(name, (*known, *aliases)))
+        known[name] = _stock_workload(name, defaults)
     if as_json:
         shown = (
             [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
@@ -64,19 +64,19 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     elif name is not None:
         if stock_name(name) != name and is_stock(known[name]):
             print_text(f"{name} is the workload {known[name].name}, with the defaults below.\n")
-        _describe(known[name])
+        _print_details(known[name])
     else:
-        rows = [(listed, about(each).splitlines()[0]) for listed, each in known.items()]
-        rows += [(other, f"Another tool's name for {stock_name(other)}.") for other in others]
+        rows = [(listed, describe_workload(each).splitlines()[0]) for listed, each in known.items()]
+        rows += [(alias, f"Another tool's name for {stock_name(alias)}.") for alias in aliases]
         print_columns(rows)
         for each in known.values():
             if not is_stock(each):
                 print_text(f"\n{each.name}")
-                _describe(each)
+                _print_details(each)
     return ExitCode.VALID
 
 
-def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
+def _load_workloads(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     """Return the workloads of ``system`` by name, and its ``Defaults.options``."""
     if not system:
         return dict(WORKLOADS), {}
@@ -88,23 +88,25 @@ def _known(system: str | None) -> tuple[dict[str, Workload], _Defaults]:
     for name, each in (workloads_of(loaded) or WORKLOADS).items():
         if isinstance(each, str) and stock_name(each) not in WORKLOADS:
             raise BadOption("--system", f"its workloads: {not_one_of(each, WORKLOADS)}")
-        known[name] = _stock(name, defaults) if isinstance(each, str) else require_complete(each)
+        known[name] = (
+            _stock_workload(name, defaults) if isinstance(each, str) else validate_workload(each)
+        )
     return known, defaults
 
 
-def _stock(name: str, defaults: _Defaults) -> Workload:
-    peer = meant_by(name, is_foreign=False)
+def _stock_workload(name: str, defaults: _Defaults) -> Workload:
+    peer = resolve_alias(name, is_foreign=False)
     return workload(peer.workload, {**defaults.get(peer.workload, {}), **peer.settings})
 
 
-def _describe(chosen: Workload) -> None:
-    print_docstring(about(chosen))
+def _print_details(chosen: Workload) -> None:
+    print_docstring(describe_workload(chosen))
     print_text("\nCalls, and the answer that a client returns for each:\n")
-    print_columns(list(_calls(chosen)))
+    print_columns(list(_call_rows(chosen)))
     print_text(f"\nCheckers: {', '.join(checker.name for checker in all_checkers(chosen))}.")
     print_text("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
     print_columns(
-        [(one.name, str(one.default), one.range, one.meaning) for one in all_options(chosen)]
+        [(one.name, str(one.default), one.range, one.description) for one in all_options(chosen)]
     )
     print_text("\nEvery workload also has --rate, --timeout and --concurrency.")
 
@@ -112,33 +114,40 @@ def _describe(chosen: Workload) -> None:
 def _as_json(chosen: Workload) -> dict[str, Any]:
     return {
         "name": chosen.name,
-        "summary": about(chosen).splitlines()[0],
-        "about": about(chosen),
-        "calls": [{"call": call, "answer": answer} for call, answer in _calls(chosen)],
+        "summary": describe_workload(chosen).splitlines()[0],
+        "about": describe_workload(chosen),
+        "calls": [{"call": call, "answer": answer} for call, answer in _call_rows(chosen)],
         "checkers": [checker.name for checker in all_checkers(chosen)],
         "options": [
-            {"name": one.name, "default": one.default, "range": one.range, "meaning": one.meaning}
+            {
+                "name": one.name,
+                "default": one.default,
+                "range": one.range,
+                "meaning": one.description,
+            }
             for one in all_options(chosen)
         ],
     }
 
 
-def _calls(chosen: Workload) -> Iterator[tuple[str, str]]:
+def _call_rows(chosen: Workload) -> Iterator[tuple[str, str]]:
     shapes = shapes_of(chosen.answers)
     if not is_stock(chosen):
-        for kind in sorted({type(call) for call in _sample(chosen)}, key=lambda it: it.__name__):
+        for kind in sorted(
+            {type(call) for call in _sample_calls(chosen)}, key=lambda it: it.__name__
+        ):
             shapes.setdefault(kind, ANY)
     return describe_shapes(shapes)
 
 
-def _sample(chosen: Workload) -> list[Call]:
+def _sample_calls(chosen: Workload) -> list[Call]:
     """Return the first calls and the final calls of a run in which nothing is ever answered."""
     calls: list[Call] = []
     free = tuple(map(ProcessId, range(10)))
     for is_final in (False, True):
         argument = tuple(calls) if is_final else random.Random(0)
         generator = generator_of(chosen, argument, is_final=is_final)
-        for turn in range(SAMPLE):
+        for turn in range(SAMPLE_CALLS):
             step, generator = generator.next(Context(Nanos(turn * SECOND // 10), free, len(free)))
             if isinstance(step, Invoke):
                 calls.append(step.call)

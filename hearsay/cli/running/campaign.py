@@ -16,11 +16,11 @@ from rich.console import Console
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, BadOption, HearsayError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import writing
-from hearsay.base.loading import names_code
-from hearsay.base.operating_system import cores
+from hearsay.base.files import wrap_os_errors
+from hearsay.base.loading import is_import_path
+from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
-from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign, sweep
+from hearsay.campaign.conduct import CannotRun, Coordinator, delete_orphan_runs, open_campaign
 from hearsay.campaign.for_ci import markdown, markdown_of_error
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit, junit_of_error
@@ -29,20 +29,20 @@ from hearsay.campaign.records import (
     CampaignRecord,
 )
 from hearsay.campaign.regression_tests import write_tests
-from hearsay.campaign.spec import Spec, first_seed, read_spec, spec_for
-from hearsay.campaign.summary import Ending, Summary, summarize
+from hearsay.campaign.spec import Spec, default_spec, first_seed, read_spec
+from hearsay.campaign.summary import EndReason, Summary, summarize
 from hearsay.campaign.workers import LocalWorkers
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.quantities import format_count
 from hearsay.runs.system_table import SYSTEMS
-from hearsay.web.campaign_page import page
+from hearsay.web.campaign_page import render_campaign_page
 
 if TYPE_CHECKING:
     from hearsay.campaign.dask_workers import DaskWorkers
-from hearsay.cli.running.campaign_output import Screen, say_summary
+from hearsay.cli.running.campaign_output import CampaignProgress, print_summary
 
-SECONDS: Final = 300.0
+DEFAULT_BUDGET_S: Final = 300.0
 """The default time limit of a campaign without a file."""
 
 
@@ -67,7 +67,7 @@ class CampaignOptions:
         """Return the options of runs that the user has set."""
         return {name: it for name, it in self.typed.items() if it is not None and it is not False}
 
-    def check(self) -> None:
+    def validate(self) -> None:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
         if self.scheduler is not None and self.dask:
             raise BadInput("--scheduler and --dask: give only one of them")
@@ -80,57 +80,57 @@ class CampaignOptions:
     def with_system(self) -> Self:
         """Return these options, with the argument moved to ``--system`` if it names a system."""
         name = str(self.file or "")
-        if name.endswith(".toml") or not (names_code(name) or name in SYSTEMS):
+        if name.endswith(".toml") or not (is_import_path(name) or name in SYSTEMS):
             return self
         if "system" in self.given:
             raise BadOption("--system", f"the argument {name} names a system, too; give only one")
         return dataclasses.replace(self, file=None, typed={**self.typed, "system": name})
 
 
-def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
+def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
     """Run a campaign, or what is left of it, and return the worst exit code of all runs.
 
     SIGINT and SIGTERM end it with a summary of what was done; ``--resume`` goes on from there.
     """
-    chosen = chosen.with_system()
-    chosen.check()
+    options = options.with_system()
+    options.validate()
     console = Terminal()
     try:
-        if chosen.file is None:
-            spec, text = spec_for(chosen.given, chosen.seconds or SECONDS)
+        if options.file is None:
+            spec, text = default_spec(options.given, options.seconds or DEFAULT_BUDGET_S)
         else:
-            spec, text = read_spec(chosen.file, chosen.given)
-        budget = replace(spec.budget, seconds=chosen.seconds or spec.budget.seconds)
-        spec = replace(spec, budget=budget, known=str(chosen.known or spec.known))
-        summary, directory = conduct_campaign(chosen, spec, text, store, console)
+            spec, text = read_spec(options.file, options.given)
+        budget = replace(spec.budget, seconds=options.seconds or spec.budget.seconds)
+        spec = replace(spec, budget=budget, known=str(options.known or spec.known))
+        summary, directory = execute_campaign(options, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
         with suppress(HearsayError):  # The first error is the one to tell.
-            _export(chosen, junit_of_error(problem), markdown_of_error(problem))
+            _export(options, junit_of_error(problem), markdown_of_error(problem))
         raise
     try:
-        _export(chosen, directory.junit.read_bytes(), markdown(summary))
+        _export(options, directory.junit.read_bytes(), markdown(summary))
     finally:
-        say_summary(console, summary, store)
+        print_summary(console, summary, store)
     return ExitCode(summary.exit_code)
 
 
-def conduct_campaign(
-    chosen: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
+def execute_campaign(
+    options: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
 ) -> tuple[Summary, CampaignDirectory]:
     """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``."""
     directory, record = open_campaign(
-        store, chosen.file, spec, text, resume=chosen.resume, seed=chosen.given.get("seed")
+        store, options.file, spec, text, resume=options.resume, seed=options.given.get("seed")
     )
-    if chosen.resume and not directory.records.exists():
+    if options.resume and not directory.records.exists():
         console.print("No interrupted campaign with these files and this code has any results.")
     # These two may differ from the interrupted campaign's.
-    budget = replace(record.spec.budget, seconds=chosen.seconds or record.spec.budget.seconds)
+    budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
     record = replace(
-        record, spec=replace(record.spec, budget=budget, keep=chosen.keep or spec.keep)
+        record, spec=replace(record.spec, budget=budget, keep=options.keep or spec.keep)
     )
-    screen = Screen(console)
-    place = WorkerSettings(
+    progress = CampaignProgress(console)
+    settings = WorkerSettings(
         store=str(store.resolve()),
         campaign=directory.name,
         keep=record.spec.keep,
@@ -139,62 +139,69 @@ def conduct_campaign(
         folder=str(Path.cwd()),
     )
     with directory, interrupted_once():
-        with _workers(chosen, record, place, screen.refresh) as workers:
-            conductor = Conductor(directory, record, workers, screen)
-            screen.show(conductor, directory.name, first_seed(record.spec, record.first_fresh))
+        with _make_workers(options, record, settings, progress.refresh) as workers:
+            coordinator = Coordinator(directory, record, workers, progress)
+            progress.attach(
+                coordinator, directory.name, first_seed(record.spec, record.first_fresh)
+            )
             try:
-                with screen:
-                    ending = conductor.conduct()
-            except CannotRun as stuck:
-                mounts.remove(directory.path)  # Resumed, it would count these failures.
-                raise stuck.error from None
-        swept = sweep(store, directory.name, conductor.findings)
-        summary = _conclude(directory, store, record, conductor, ending)
-    if swept:
-        console.print(f"deleted {format_count(swept, 'run')} that showed nothing new", style="dim")
+                with progress:
+                    end_reason = coordinator.run()
+            except CannotRun as failure:
+                mounts.remove_tree(directory.path)  # Resumed, it would count these failures.
+                raise failure.error from None
+        deleted = delete_orphan_runs(store, directory.name, coordinator.findings)
+        summary = _write_results(directory, store, record, coordinator, end_reason)
+    if deleted:
+        console.print(
+            f"deleted {format_count(deleted, 'run')} that showed nothing new", style="dim"
+        )
     return summary, directory
 
 
-def _export(chosen: CampaignOptions, cases: bytes, text: str) -> None:
+def _export(options: CampaignOptions, junit_xml: bytes, text: str) -> None:
     """Write the files that ``--junit`` and ``--markdown`` name."""
-    for path, mode, data in ((chosen.junit, "wb", cases), (chosen.markdown, "ab", text.encode())):
+    for path, mode, data in (
+        (options.junit, "wb", junit_xml),
+        (options.markdown, "ab", text.encode()),
+    ):
         if path is not None:
-            with writing(path):
+            with wrap_os_errors(path):
                 path.parent.mkdir(parents=True, exist_ok=True)
                 with path.open(mode) as file:
                     file.write(data)
 
 
-def _workers(
-    chosen: CampaignOptions,
+def _make_workers(
+    options: CampaignOptions,
     record: CampaignRecord,
-    place: WorkerSettings,
-    meanwhile: Callable[[], None],
+    settings: WorkerSettings,
+    on_tick: Callable[[], None],
 ) -> LocalWorkers | DaskWorkers:
-    jobs = chosen.jobs or cores()
-    if not chosen.dask and chosen.scheduler is None:
-        is_busy = any(choices.fixed.get("deterministic") for choices in record.choices)
-        if chosen.jobs or not record.choices or is_busy:  # A machine never waits.
-            return LocalWorkers(place, jobs, meanwhile)
+    jobs = options.jobs or cpu_count()
+    if not options.dask and options.scheduler is None:
+        is_cpu_bound = any(choices.fixed.get("deterministic") for choices in record.choices)
+        if options.jobs or not record.choices or is_cpu_bound:  # A machine never waits.
+            return LocalWorkers(settings, jobs, on_tick)
         if any(choices.shares_nodes for choices in record.choices):
-            return LocalWorkers(place, 1, meanwhile)
+            return LocalWorkers(settings, 1, on_tick)
         # Live runs mostly wait, but a heavy database must not starve.
-        return LocalWorkers(place, 4 * jobs, meanwhile, spare=3 * jobs)
+        return LocalWorkers(settings, 4 * jobs, on_tick, spare=3 * jobs)
     try:
         from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ImportError as error:
         raise BadInput(
             f"Dask is not installed ({error}); install it: pip install distributed"
         ) from error
-    return DaskWorkers(place, chosen.scheduler, jobs, meanwhile)
+    return DaskWorkers(settings, options.scheduler, jobs, on_tick)
 
 
-def _conclude(
+def _write_results(
     directory: CampaignDirectory,
     store: Path,
     record: CampaignRecord,
-    conductor: Conductor,
-    ending: Ending,
+    coordinator: Coordinator,
+    end_reason: EndReason,
 ) -> Summary:
     """Write the tests and the summary in all its forms; return the summary.
 
@@ -204,18 +211,20 @@ def _conclude(
     summary = summarize(
         directory.name,
         record,
-        conductor.tasks,
-        conductor.findings,
-        conductor.groups(),
-        ending=ending,
+        coordinator.tasks,
+        coordinator.findings,
+        coordinator.groups(),
+        end_reason=end_reason,
         ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
-        seconds=conductor.seconds,
-        tests=write_tests(directory, store, conductor.groups(), record.subject.repository),
+        seconds=coordinator.elapsed_s,
+        tests=write_tests(directory, store, coordinator.groups(), record.subject.repository),
     )
     directory.write(directory.markdown, markdown(summary).encode())
-    directory.write(directory.page, page(summary).encode("utf-8", "xmlcharrefreplace"))
-    cases = junit(summary, conductor.tasks, conductor.findings)
-    directory.write(directory.junit, cases)
-    plain = msgspec.json.format(msgspec.json.encode(summary), indent=2)
-    directory.write(directory.summary, plain + b"\n")
+    directory.write(
+        directory.page, render_campaign_page(summary).encode("utf-8", "xmlcharrefreplace")
+    )
+    junit_xml = junit(summary, coordinator.tasks, coordinator.findings)
+    directory.write(directory.junit, junit_xml)
+    encoded = msgspec.json.format(msgspec.json.encode(summary), indent=2)
+    directory.write(directory.summary, encoded + b"\n")
     return summary

@@ -16,8 +16,8 @@ from hearsay.cli.help import (
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
+    DEFAULT_STORE,
     EPILOG,
-    STORE,
     RunArgument,
     StoreOption,
     SystemOption,
@@ -61,7 +61,7 @@ def run(
     open_report: Annotated[
         bool, typer.Option("--open", help="Open the report in a browser when the last run is over.")
     ] = False,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Run a live cluster with faults, and check what clients saw.
 
@@ -105,7 +105,7 @@ def shrink(
         ),
     ] = 0,
     system: SystemOption = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Find a smaller run that still fails, and write a test for it.
 
@@ -115,8 +115,8 @@ def shrink(
     """
     from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
 
-    chosen = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
-    raise typer.Exit(shrink_run(chosen, store, system))
+    options = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
+    raise typer.Exit(shrink_run(options, store, system))
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
@@ -198,7 +198,7 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Search for bugs in many runs, random or described in a file.
 
@@ -208,7 +208,7 @@ def campaign(
     """
     from hearsay.cli.running.campaign import CampaignOptions, run_campaign
 
-    chosen = CampaignOptions(
+    campaign_options = CampaignOptions(
         file=file,
         typed=options,
         jobs=jobs,
@@ -221,7 +221,7 @@ def campaign(
         junit=junit,
         markdown=markdown,
     )
-    raise typer.Exit(run_campaign(chosen, store))
+    raise typer.Exit(run_campaign(campaign_options, store))
 
 
 @app.command(rich_help_panel=YOUR_SYSTEM)
@@ -289,7 +289,7 @@ def replay(
         ),
     ] = 0,
     system: SystemOption = None,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Run a stored run again.
 
@@ -302,15 +302,15 @@ def replay(
     faults, but other calls, delays, losses, elections and fault targets. That shows how close a
     valid run came to failing.
     """
-    from hearsay.cli.running.deterministic import look_inside, replay_exactly
+    from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
     from hearsay.cli.running.run import replay_live
-    from hearsay.planning.system_file import code_from
-    from hearsay.runs.project import in_project
+    from hearsay.planning.system_file import code_overrides
+    from hearsay.runs.project import resolve_in_project
     from hearsay.runs.store import RunStore
 
     arguments = tuple(sys.argv[1:])
     first = RunStore(store).find(run)
-    first = in_project(first, code_from(system, first), repeats=True)
+    first = resolve_in_project(first, code_overrides(system, first), for_rerun=True)
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
     if is_exact and then is not None:
@@ -318,13 +318,13 @@ def replay(
     if command is not None and (until is None or not is_exact):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
     if is_exact and until is not None:
-        raise typer.Exit(look_inside(first, store, until, command or ""))
+        raise typer.Exit(replay_and_inspect(first, store, until, command or ""))
     if is_exact:
-        raise typer.Exit(replay_exactly(first, store))
+        raise typer.Exit(replay_and_compare(first, store))
     if until is not None or then is not None:
         try_futures = resolve_name(SYSTEMS[BUILT_IN].futures)
         raise typer.Exit(try_futures(first, store, arguments, until=until, then=then, jobs=jobs))
     if not simulated and not record.is_simulated:
         raise typer.Exit(replay_live(first, store).exit_code)
     replay_simulated = resolve_name(SYSTEMS[BUILT_IN].replay)
-    raise typer.Exit(replay_simulated(first, store, arguments, is_asked=simulated))
+    raise typer.Exit(replay_simulated(first, store, arguments, simulated_flag=simulated))

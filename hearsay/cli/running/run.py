@@ -15,18 +15,18 @@ from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos
-from hearsay.cli.conclusion import conclude
+from hearsay.cli.conclusion import print_run_summary
 from hearsay.cli.inspecting.explain import open_in_browser, summary_of
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.planted_bugs import list_bugs
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.cli.terminal import Terminal
-from hearsay.cli.waiting import waiting
-from hearsay.library.judged_run import JudgedRun
+from hearsay.cli.waiting import show_progress
+from hearsay.library.judged_run import RunResult
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, make_run, run
 from hearsay.live.deterministic import MachineRecord
-from hearsay.planning.faults import fitting_schedule, left_out
+from hearsay.planning.faults import describe_omitted_faults, read_run_schedule
 from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.runs.options import RunOptions, as_arguments
 from hearsay.runs.store import RunDirectory, RunStore
@@ -35,7 +35,7 @@ from hearsay.system_under_test.processes import tree
 
 
 def make_runs(
-    typed: Mapping[str, Any],
+    raw_options: Mapping[str, Any],
     store: Path,
     *,
     repeat: int = 1,
@@ -52,32 +52,34 @@ def make_runs(
         open_report: If true, open the last report in a browser.
 
     Raises:
-        BadInput: One of the ``typed`` options is wrong; the message names the option.
+        BadInput: One of the ``raw_options`` options is wrong; the message names the option.
     """
     console = Terminal(stderr=as_json)
-    if typed.get("bug") == "list":
+    if raw_options.get("bug") == "list":
         return list_bugs(console)
     watcher = TerminalWatcher(console, quiet=quiet, as_json=as_json)
     try:
         worst = run(
-            **typed,
+            **raw_options,
             repeat=repeat,
             stop_on_violation=stop_on_violation,
             store=store,
             watcher=watcher,
         )
     finally:
-        tree.end(tree.living(os.getpid())[1:])  # The user's clients may have started processes.
+        tree.kill_all(
+            tree.list_tree(os.getpid())[1:]
+        )  # The user's clients may have started processes.
     if open_report and watcher.report is not None:
         open_in_browser(watcher.report, console)
     if not quiet:
         if worst and repeat == 1:
-            console.print(_advice(worst.options), style="dim")
+            console.print(_campaign_hint(worst.options), style="dim")
         warn_if_large(store, console)
     return worst.exit_code
 
 
-def _advice(options: RunOptions) -> str:
+def _campaign_hint(options: RunOptions) -> str:
     """Return the line that follows a valid run."""
     system = {} if options.system == BUILT_IN else {"system": options.system}
     entry = SYSTEMS.get(options.system)
@@ -105,31 +107,31 @@ class TerminalWatcher(RunWatcher):
     report: Path | None = None
 
     def running(self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]) -> StatusLine:
-        meanwhile = Terminal(quiet=True) if self.quiet else self.console
-        meanwhile.print(f"seed {spec.options.seed}, run {run.path}")
-        for line in left_out(spec.options, spec.catalogue):
-            meanwhile.print(line, style="dim")
-        return StatusLine(meanwhile, spec.options, now)
+        console = Terminal(quiet=True) if self.quiet else self.console
+        console.print(f"seed {spec.options.seed}, run {run.path}")
+        for line in describe_omitted_faults(spec.options, spec.catalogue):
+            console.print(line, style="dim")
+        return StatusLine(console, spec.options, now)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:
-        return nullcontext(CheckProgress()) if self.quiet else waiting()
+        return nullcontext(CheckProgress()) if self.quiet else show_progress()
 
-    def unjudged(self, run: RunDirectory) -> None:
-        said = f"The run is stored, but not judged; to judge it: {run.command('check')}"
-        self.console.print(said, style="yellow")
+    def on_interrupted(self, run: RunDirectory) -> None:
+        message = f"The run is stored, but not judged; to judge it: {run.command('check')}"
+        self.console.print(message, style="yellow")
 
-    def judged(self, run: JudgedRun) -> None:
-        conclude(run, self.console, run.shrink_lines())
+    def on_result(self, run: RunResult) -> None:
+        print_run_summary(run, self.console, run.shrink_lines())
         self.report = run.report
         if self.as_json and run.directory is not None:
             print(json.dumps(summary_of(run.directory), indent=2))
 
 
 def replay_live(
-    first: RunDirectory, store: Path, machine: MachineRecord | None = None
-) -> JudgedRun:
-    """Make a new run with the calls and faults of ``first``, and with its ``machine`` if any."""
-    options = first.read_record().options
-    schedule = machine.plan if machine else fitting_schedule(first, options)
+    original: RunDirectory, store: Path, machine: MachineRecord | None = None
+) -> RunResult:
+    """Make a new run with the calls and faults of ``original``, and with its ``machine`` if any."""
+    options = original.read_record().options
+    schedule = machine.plan if machine else read_run_schedule(original, options)
     watcher = TerminalWatcher(Terminal())
     return make_run(RunStore(store), resolve(options, schedule), watcher, original=machine)

@@ -20,10 +20,10 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    JournalHeader,
     LogAlarm,
     NodeDied,
     Note,
-    Opened,
     Settled,
     Stuck,
 )
@@ -31,7 +31,7 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import list_names
 from hearsay.runs.options import RunOptions
 
-SHOWN_PER_SECOND: Final = 4
+REFRESH_HZ: Final = 4
 
 
 class StatusLine:
@@ -47,13 +47,13 @@ class StatusLine:
         self._now = now
         self._ok = self._failed = self._unknown = 0
         self._phase: Phase | None = None
-        self._phase_over = FOREVER
+        self._phase_deadline = FOREVER
         self._faults: dict[int, str] = {}
         self._live = Live(
             console=console,
-            refresh_per_second=SHOWN_PER_SECOND,
+            refresh_per_second=REFRESH_HZ,
             transient=True,
-            get_renderable=self._line,
+            get_renderable=self._render,
         )
 
     def __enter__(self) -> Self:
@@ -64,23 +64,23 @@ class StatusLine:
     def __exit__(self, *_: object) -> None:
         self._live.stop()
 
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        self._phase, self._phase_over = phase, over
+    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        self._phase, self._phase_deadline = phase, deadline
         if phase is Phase.MAIN and not self._console.is_terminal:
-            self._say(self._now(), phase.value)
+            self._print(self._now(), phase.value)
 
-    def _doing(self) -> str:
+    def _describe_phase(self) -> str:
         """Return the current phase in words and, except for the main phase, its remaining time."""
         if self._phase is None:
             return "starting the cluster"
-        if self._phase is Phase.MAIN or self._phase_over == FOREVER:
+        if self._phase is Phase.MAIN or self._phase_deadline == FOREVER:
             return self._phase.value
-        seconds = max(0, self._phase_over - self._now()) / 1e9
+        seconds = max(0, self._phase_deadline - self._now()) / 1e9
         return f"{self._phase.value}, for at most {seconds:.0f} s"
 
-    def saw(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         match event:
-            case Invoked() | Opened() | Note() | Settled():
+            case Invoked() | JournalHeader() | Note() | Settled():
                 pass
             case Completed() if isinstance(event.outcome, Ok):
                 self._ok += 1
@@ -89,26 +89,26 @@ class StatusLine:
                 self._unknown += isinstance(outcome, Indeterminate)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
                 self._faults[fault] = f"{kind} {list_names(nodes)}"
-                self._say(
+                self._print(
                     event.time,
                     f"{self._faults[fault]} ({detail})" if detail else self._faults[fault],
                 )
             case FaultEnded(fault=fault, evidence=evidence):
                 ended = f"{self._faults.pop(fault, 'fault')} ended"
-                self._say(event.time, f"{ended}: {evidence}" if evidence else ended)
+                self._print(event.time, f"{ended}: {evidence}" if evidence else ended)
             case NodeDied(node=node, status=status):
-                self._say(event.time, f"{node} died by itself: {status}", style="red")
+                self._print(event.time, f"{node} died by itself: {status}", style="red")
             case LogAlarm(node=node, line=line):
-                self._say(event.time, f"{node} logged: {line}", style="red")
+                self._print(event.time, f"{node} logged: {line}", style="red")
             case Stuck():
-                self._say(event.time, event.words, style="red")
+                self._print(event.time, event.description, style="red")
             case _:
                 assert_never(event)
 
-    def _say(self, time: Nanos, text: str, style: str = "dim") -> None:
+    def _print(self, time: Nanos, text: str, style: str = "dim") -> None:
         self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style)
 
-    def _line(self) -> Table:
+    def _render(self) -> Table:
         seconds = self._now() / 1e9
         faults = ", ".join(self._faults.values()) if self._phase is Phase.MAIN else ""
         line = Table.grid(padding=(0, 1))
@@ -118,6 +118,6 @@ class StatusLine:
             Text(f"{self._ok:,} ok", style="green"),
             Text(f"{self._failed:,} failed", style="blue"),
             Text(f"{self._unknown:,} unknown", style="yellow"),
-            Text(faults or self._doing(), style="magenta"),
+            Text(faults or self._describe_phase(), style="magenta"),
         )
         return line

@@ -6,13 +6,13 @@ from typing import Annotated, Any
 
 import typer
 
-from hearsay.cli.completion import one_of
+from hearsay.cli.completion import completer_for
 from hearsay.cli.help import (
     BUILT_IN_CLUSTER,
 )
 from hearsay.cli.options import (
+    DEFAULT_STORE,
     EPILOG,
-    STORE,
     JobsOption,
     StoreOption,
     takes_run_options,
@@ -24,7 +24,7 @@ ExploreOption = Annotated[
     str,
     typer.Option(
         help="Strategy that chooses the runs: random; pct (random priorities of messages).",
-        autocompletion=one_of("lab.exploration.explorers:EXPLORERS"),
+        autocompletion=completer_for("lab.exploration.explorers:EXPLORERS"),
         metavar="STRATEGY",
     ),
 ]
@@ -65,7 +65,7 @@ def simulate(
     resume: Annotated[
         bool, typer.Option("--resume", help="Go on after an interruption.", rich_help_panel=RUN)
     ] = False,
-    store: StoreOption = STORE,
+    store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Run many simulated clusters, and check what clients saw.
 
@@ -80,6 +80,8 @@ def simulate(
 
     if options.get("bug") == "list":
         raise typer.Exit(list_bugs(Terminal()))
-    chosen = CampaignOptions(typed=options, jobs=jobs, resume=resume)
-    code = run_seeds(chosen, store, seeds=seeds, explore=explore, failures=failures, keep=keep)
+    campaign_options = CampaignOptions(typed=options, jobs=jobs, resume=resume)
+    code = run_seeds(
+        campaign_options, store, seeds=seeds, explore=explore, failures=failures, keep=keep
+    )
     raise typer.Exit(code)

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.base.operating_system import cores
+from hearsay.base.operating_system import cpu_count
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.signals import interrupted_once
@@ -19,17 +19,17 @@ from hearsay.cli.terminal import Terminal
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
-from hearsay.lab.simulated.store import run_and_judge_simulated
-from hearsay.runs.limits import check_number, read_duration, seeds_of
+from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.runs.limits import check_number, parse_seeds, read_duration
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.verdict_file import of_verdict
-from hearsay.runs.workers import spread
+from hearsay.runs.verdict_file import exit_code_of
+from hearsay.runs.workers import imap_unordered
 
-SEEDS: Final = "0..99"
+DEFAULT_SEEDS: Final = "0..99"
 """The default of ``--then``: the seeds of the continuations ("futures") to try."""
 
 
-def try_futures(
+def run_continuations(
     run: RunDirectory,
     store: Path,
     arguments: tuple[str, ...],
@@ -48,45 +48,55 @@ def try_futures(
         )
     console = Terminal()
     check_number("until", until_s := read_duration("until", until))
-    plan = _plan(run, until_s, console)
+    plan = _load_plan(run, until_s, console)
     try:
-        seeds = seeds_of(SEEDS if then is None else then)
+        seeds = parse_seeds(DEFAULT_SEEDS if then is None else then)
     except BadInput as error:
         raise BadOption("--then", str(error)) from error
     command = ("hearsay", "replay", str(run.path), "--until", str(until_s), "--then")
 
-    def judge(seed: int) -> _Future:
+    def run_seed(seed: int) -> _Continuation:
         simulated = simulate(branch(plan, round(until_s * 1e9), seed))
-        again = shlex.join((*command, str(seed)))
-        judged = run_and_judge_simulated(
-            RunStore(store), simulated, again, check_seconds=CHECK_SECONDS, arguments=arguments
+        repeat_command = shlex.join((*command, str(seed)))
+        result = analyze_simulated(
+            RunStore(store),
+            simulated,
+            repeat_command,
+            check_seconds=CHECK_SECONDS,
+            arguments=arguments,
         )
-        said = f"seed {seed}: {judged.sentence}\n  run     {judged.path}\n  repeat  {again}"
-        return _Future(of_verdict(judged.overall), _finding(judged.overall), said)
+        message = (
+            f"seed {seed}: {result.message}\n  run     {result.path}\n  repeat  {repeat_command}"
+        )
+        return _Continuation(
+            exit_code_of(result.overall), _first_anomaly_name(result.overall), message
+        )
 
-    futures: list[_Future] = []
+    continuations: list[_Continuation] = []
     with interrupted_once(), suppress(KeyboardInterrupt):
-        for _, future in spread(judge, seeds, min(jobs or cores(), len(seeds))):
-            futures.append(future)
-            if future.code is not ExitCode.VALID:
-                console.print(future.said)
-    console.print(_summary(until_s, futures), style="bold")
-    codes = [future.code for future in futures]
-    if len(futures) < len(seeds):
+        for _, continuation in imap_unordered(
+            run_seed, seeds, min(jobs or cpu_count(), len(seeds))
+        ):
+            continuations.append(continuation)
+            if continuation.code is not ExitCode.VALID:
+                console.print(continuation.message)
+    console.print(_summary(until_s, continuations), style="bold")
+    codes = [continuation.code for continuation in continuations]
+    if len(continuations) < len(seeds):
         console.print("interrupted", style="yellow")
         codes.append(ExitCode.INCONCLUSIVE)
     return worst(codes)
 
 
-class _Future(NamedTuple):
-    """The result of one seed; ``finding`` is the rule that its first violation breaks, or ""."""
+class _Continuation(NamedTuple):
+    """The result of one seed; ``anomaly_name`` is the rule that its first violation breaks, or ""."""
 
     code: ExitCode
-    finding: str
-    said: str
+    anomaly_name: str
+    message: str
 
 
-def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
+def _load_plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     """Return the plan of ``run``; warn if simulating it no longer reproduces the journal.
 
     Raises:
@@ -100,12 +110,12 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
             f" to make a similar simulated run: {run.command('replay', '--simulated')}",
         )
     plan = read_plan(run)
-    again = simulate(plan)
-    if round(until_s * 1e9) >= again.time:
+    rerun = simulate(plan)
+    if round(until_s * 1e9) >= rerun.time:
         raise BadOption(
-            "--until", f"{run.path} ends after {again.time / 1e9:.3f} s; choose an earlier time"
+            "--until", f"{run.path} ends after {rerun.time / 1e9:.3f} s; choose an earlier time"
         )
-    if read_journal(run.journal).events != tuple(again.events):
+    if read_journal(run.journal).events != tuple(rerun.events):
         console.print(
             f"{run.path.name} no longer replays exactly: the code has changed since it was made.",
             style="yellow",
@@ -113,19 +123,24 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     return plan
 
 
-def _finding(verdict: Verdict) -> str:
+def _first_anomaly_name(verdict: Verdict) -> str:
     if not isinstance(verdict, Invalid):
         return ""
     return name_of_kind(verdict.anomalies[0].kind)
 
 
-def _summary(until_s: float, futures: Sequence[_Future]) -> str:
+def _summary(until_s: float, continuations: Sequence[_Continuation]) -> str:
     """Return how many futures failed, and in which ways."""
-    found = Counter(future.finding for future in futures if future.finding)
-    undecided = sum(future.code is not ExitCode.VALID for future in futures) - found.total()
+    found = Counter(
+        continuation.anomaly_name for continuation in continuations if continuation.anomaly_name
+    )
+    undecided = (
+        sum(continuation.code is not ExitCode.VALID for continuation in continuations)
+        - found.total()
+    )
     findings = ", ".join(f"{label} {count:,}" for label, count in found.most_common())
     return (
-        f"{found.total():,} of {len(futures):,} futures that branch off at {until_s:g} s fail"
+        f"{found.total():,} of {len(continuations):,} futures that branch off at {until_s:g} s fail"
         + (f": {findings}" if findings else "")
         + (f"; {undecided:,} are inconclusive" if undecided else "")
     )

@@ -9,103 +9,107 @@ from rich.console import Console
 from rich.status import Status
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.wall_clock import deadline_after, spent_after
+from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature
 from hearsay.checker.verdict import Verdict
-from hearsay.cli.conclusion import conclude
+from hearsay.cli.conclusion import print_run_summary
 from hearsay.cli.running.shrink import ShrinkOptions
 from hearsay.histories.quantities import format_count
 from hearsay.lab.cli.simulate import CHECK_SECONDS
-from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
     regression_of,
     store_regression,
 )
-from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, steps_of
+from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps, failures_in
 from hearsay.lab.simulated.run import Plan, can_simulate, read_plan, simulate
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.target_failure import stored_verdicts, wanted_anomalies
+from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
 
-JUDGING_SECONDS: Final = 30.0
-SECONDS: Final = 120.0
+TRIAL_CHECK_SECONDS: Final = 30.0
+DEFAULT_BUDGET_S: Final = 120.0
 """The default budget, in CPU seconds."""
 
 
 def shrink_simulated(
-    runs: RunStore, first: RunDirectory, chosen: ShrinkOptions, console: Console
+    runs: RunStore, original: RunDirectory, options: ShrinkOptions, console: Console
 ) -> ExitCode | None:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``.
 
-    Return ``None`` if ``first`` is a live run, and no similar simulated run fails like it.
+    Return ``None`` if ``original`` is a live run, and no similar simulated run fails like it.
     """
-    record = first.read_record()
-    seconds = chosen.seconds or SECONDS
-    spent = spent_after(seconds)
+    record = original.read_record()
+    seconds = options.seconds or DEFAULT_BUDGET_S
+    is_out_of_time = cpu_deadline_after(seconds)
     if not can_simulate(record.options.bug):
         return None
     if not record.is_simulated:
         # Live trials may need the other half of the time.
-        found = _failing(first, record, chosen, spent_after(seconds / 2), console)
+        found = _find_failing_plan(
+            original, record, options, cpu_deadline_after(seconds / 2), console
+        )
         if found is None:
             return None
         plan, failures = found
     else:
-        plan = read_plan(first)
-        failures = _wanted(simulate(plan).verdicts(judging()), chosen.anomaly, first)
-    console.print(f"shrinking {first.path.name}")
+        plan = read_plan(original)
+        failures = _target_signatures(
+            simulate(plan).verdicts(trial_budget()), options.anomaly, original
+        )
+    console.print(f"shrinking {original.path.name}")
     with console.status("") as status:
-        shrinking = Shrinking(
+        shrinker = Shrinker(
             plan,
             failures,
-            judging=judging,
-            may_go_on=lambda now: now.runs < chosen.runs and not spent(),
-            saw=lambda now: _show(status, now),
+            make_budget=trial_budget,
+            should_continue=lambda progress: progress.runs < options.runs and not is_out_of_time(),
+            on_run=lambda progress: _show_progress(status, progress),
         )
-        outcome = _search(shrinking)
-    if shrinking.best.script is None:
+        outcome = _search(shrinker)
+    if shrinker.best.script is None:
         console.print(f"{outcome} before anything was shrunk", style="yellow")
         return ExitCode.INCONCLUSIVE
     console.print(
-        f"{outcome} after {format_count(shrinking.runs, 'run')}: {_size(shrinking.best)}",
+        f"{outcome} after {format_count(shrinker.runs, 'run')}: {_describe_size(shrinker.best)}",
         style="bold",
     )
-    regression = regression_of(shrinking.best, shrinking.failure)
+    regression = regression_of(shrinker.best, shrinker.failure)
     for line in regression.story:
         console.print(f"  {line}")
-    anomaly = () if chosen.anomaly is None else ("--anomaly", chosen.anomaly)
+    anomaly = () if options.anomaly is None else ("--anomaly", options.anomaly)
     budget = Budget(deadline=deadline_after(CHECK_SECONDS))
-    judged = store_regression(runs, regression, first.command("shrink", *anomaly), budget)
-    assert judged.directory is not None
-    return conclude(judged, console, [f"test    {judged.directory.regression_test}"])
+    result = store_regression(runs, regression, original.command("shrink", *anomaly), budget)
+    assert result.directory is not None
+    return print_run_summary(result, console, [f"test    {result.directory.regression_test}"])
 
 
-def judging() -> Budget:
-    return Budget(deadline=deadline_after(JUDGING_SECONDS))
+def trial_budget() -> Budget:
+    return Budget(deadline=deadline_after(TRIAL_CHECK_SECONDS))
 
 
-def _failing(
+def _find_failing_plan(
     run: RunDirectory,
     record: RunRecord,
-    chosen: ShrinkOptions,
-    spent: Callable[[], bool],
+    options: ShrinkOptions,
+    is_out_of_time: Callable[[], bool],
     console: Console,
 ) -> tuple[Plan, tuple[Signature, ...]] | None:
     """Find a simulated run that fails like the live ``run``; return its plan and failures.
 
     Return ``None`` if the time or the number of runs allowed is used up first.
     """
-    wanted = _wanted(stored_verdicts(run), chosen.anomaly, run)
-    for number, plan in enumerate(worlds(plan_from_live_run(run, record))):
-        if number == chosen.runs or spent():
+    wanted = _target_signatures(stored_verdicts(run), options.anomaly, run)
+    for number, plan in enumerate(reseeded_plans(plan_from_live_run(run, record))):
+        if number == options.runs or is_out_of_time():
             console.print(
                 f"none of {number:,} similar simulated runs failed in the same way,"
                 " so live runs are tried",
                 style="yellow",
             )
             return None
-        found = failures_in(simulate(plan).verdicts(judging()))
+        found = failures_in(simulate(plan).verdicts(trial_budget()))
         if failures := tuple(failure for failure in found if failure in wanted):
             console.print(
                 f"found a simulated run that fails in the same way (attempt {number + 1:,})"
@@ -114,28 +118,28 @@ def _failing(
     return None
 
 
-def _wanted(
+def _target_signatures(
     verdicts: dict[str, Verdict], anomaly: str | None, run: RunDirectory
 ) -> tuple[Signature, ...]:
-    wanted = wanted_anomalies(run, verdicts, anomaly)
+    wanted = target_signatures(run, verdicts, anomaly)
     return tuple(failure for failure in failures_in(verdicts) if str(failure) in wanted)
 
 
-def _search(shrinking: Shrinking) -> str:
+def _search(shrinker: Shrinker) -> str:
     """Run the shrinker; return a phrase that tells the user why it stopped."""
     try:
-        shrinking.search()
-    except Spent:
+        shrinker.search()
+    except BudgetExhausted:
         return "reached the --budget or --runs limit"
     except KeyboardInterrupt:
         return "interrupted"
     return "done"
 
 
-def _show(status: Status, now: Shrinking) -> None:
-    size = "" if now.best.script is None else f": {_size(now.best)}"
-    status.update(f"{now.runs:,} runs, {now.doing}{size}")
+def _show_progress(status: Status, progress: Shrinker) -> None:
+    size = "" if progress.best.script is None else f": {_describe_size(progress.best)}"
+    status.update(f"{progress.runs:,} runs, {progress.phase}{size}")
 
 
-def _size(plan: Plan) -> str:
-    return f"{format_count(steps_of(plan), 'step')}, {format_count(plan.options.nodes, 'node')}"
+def _describe_size(plan: Plan) -> str:
+    return f"{format_count(count_steps(plan), 'step')}, {format_count(plan.options.nodes, 'node')}"

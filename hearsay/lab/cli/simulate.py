@@ -10,27 +10,27 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.conduct import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
-from hearsay.cli.planted_bugs import unseen
-from hearsay.cli.running.campaign import CampaignOptions, conduct_campaign
-from hearsay.cli.running.campaign_output import say_summary
+from hearsay.cli.planted_bugs import describe_missed_bug
+from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
+from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.report.text import COLOURS
-from hearsay.runs.limits import LIMITS, seeds_of
+from hearsay.runs.limits import LIMITS, parse_seeds
 
 CHECK_SECONDS: Final = 60.0
 
 
 def run_seeds(
-    chosen: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int, keep: bool
+    options: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int, keep: bool
 ) -> ExitCode:
     """Run and judge every seed, and return the worst exit code of all."""
     try:
-        count = len(seeds_of(seeds))
+        count = len(parse_seeds(seeds))
     except BadInput as error:
         raise BadOption("--seeds", str(error)) from error
     if count > TASKS_MAX:
         raise BadOption("--seeds", f"{seeds!r} holds more than {TASKS_MAX:,} seeds")
-    matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **chosen.given)
+    matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **options.given)
     check_matrix(matrix)
     spec = Spec(
         name="simulate",
@@ -38,7 +38,7 @@ def run_seeds(
         canary=NO_CANARY,
         keep="all" if keep else "failures",
         budget=CampaignBudget(
-            task_seconds=LIMITS["time"].most,  # A run with a long --time is not stuck.
+            task_seconds=LIMITS["time"].maximum,  # A run with a long --time is not stuck.
             check_seconds=CHECK_SECONDS,
             groups=0,
             failures=failures,
@@ -47,11 +47,13 @@ def run_seeds(
     console = Terminal()
     if seeds.isdecimal() and (seed := int(seeds)) > 1:
         console.print(f"This runs only the seed {seed}; --seeds 0..{seed - 1} runs {seed:,} seeds.")
-    summary, directory = conduct_campaign(chosen, spec, repr(spec), store, console)
-    for ran in directory.read_findings().ran.values():
-        if ran.is_bad_input:
-            raise CannotRun(ran).error
-    say_summary(console, summary, store)
+    summary, directory = execute_campaign(options, spec, repr(spec), store, console)
+    for result in directory.read_findings().by_task.values():
+        if result.is_bad_input:
+            raise CannotRun(result).error
+    print_summary(console, summary, store)
     if matrix.bug is not None and not summary.counts["invalid"]:
-        console.print(unseen(matrix.bug, "any of these runs"), style=COLOURS["inconclusive"])
+        console.print(
+            describe_missed_bug(matrix.bug, "any of these runs"), style=COLOURS["inconclusive"]
+        )
     return ExitCode(summary.exit_code)

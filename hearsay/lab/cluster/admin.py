@@ -10,9 +10,12 @@ from typing import Final
 from hearsay.base.names import NodeId
 from hearsay.lab.cluster.settling import is_recovering
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.gossip_raft.core.log.membership import obstacle_to_loss, outsiders
+from hearsay.system_under_test.gossip_raft.core.log.membership import (
+    non_members,
+    quorum_loss_reason,
+)
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    Administration,
+    AdminRequest,
     GetStatus,
     Message,
     Results,
@@ -20,14 +23,14 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 
 STATUS_TIMEOUT_S: Final = 0.5
 ADMINISTRATION_TIMEOUT_S: Final = 5.0
 
 
-class Control:
+class ClusterAdmin:
     """The harness's own connections to the nodes, which listen at ``addresses``."""
 
     def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
@@ -43,29 +46,29 @@ class Control:
         answers = await asyncio.gather(*map(self._status, self._addresses))
         return {node: s for node, s in zip(self._addresses, answers, strict=True) if s is not None}
 
-    async def obstacle(self, node: NodeId, *, stays: bool) -> str | None:
+    async def unsafe_loss_reason(self, node: NodeId, *, stays_member: bool) -> str | None:
         """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
 
-        No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
+        No cluster survives the loss of a majority. Pass ``stays_member=True`` if the node would only lose
         its disk, and ``False`` if it would be removed from the cluster.
         """
         statuses = await self.statuses()
-        sound = [other for other, status in statuses.items() if not is_recovering(other, status)]
+        healthy = [other for other, status in statuses.items() if not is_recovering(other, status)]
         memberships = [status.membership for status in statuses.values()]
-        return obstacle_to_loss(node, memberships, sound, stays=stays)
+        return quorum_loss_reason(node, memberships, healthy, stays_member=stays_member)
 
-    async def outsiders(self, nodes: Sequence[NodeId]) -> tuple[NodeId, ...] | None:
+    async def non_members(self, nodes: Sequence[NodeId]) -> tuple[NodeId, ...] | None:
         """Return which of ``nodes`` are not members; ``None`` if nobody can tell yet."""
         statuses = (await self.statuses()).values()
         # Without a leader, all who answer may have missed a removal, or lost it with their disks.
         has_leader = any(status.role == "leader" for status in statuses)
-        return outsiders(nodes, statuses) if has_leader else None
+        return non_members(nodes, statuses) if has_leader else None
 
-    async def administer(self, request: Administration, success: str) -> Evidence:
+    async def administer(self, request: AdminRequest, success: str) -> Evidence:
         """Send ``request`` to the leader; report the text ``success`` if it succeeds."""
-        async with Administrator(self._addresses, self._cluster) as administrator:
+        async with AdminClient(self._addresses, self._cluster) as administrator:
             try:
-                answer = await administrator.ask(request, ADMINISTRATION_TIMEOUT_S)
+                answer = await administrator.request(request, ADMINISTRATION_TIMEOUT_S)
             except NotConnected as error:
                 return Evidence(str(error), effect=False)
         if isinstance(answer, Results):
@@ -78,11 +81,11 @@ class Control:
             await self._connections[node].close()
 
     async def _status(self, node: NodeId) -> Status | None:
-        question = Message(
+        request = Message(
             "harness", node, RequestId(next(self._requests)), Term(0), (), GetStatus()
         )
         try:
-            answer = await self._connections[node].ask(question, STATUS_TIMEOUT_S)
+            answer = await self._connections[node].request(request, STATUS_TIMEOUT_S)
         except (NotConnected, NoAnswer, CodecError):
             return None
         return answer.body if isinstance(answer.body, Status) else None

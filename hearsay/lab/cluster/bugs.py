@@ -14,8 +14,8 @@ from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALO
 def _bug(name: str, mutant: Mutant) -> Bug:
     needs = mutant.docstring_part("Needs") or ", ".join(need.value for need in mutant.needs)
     nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""
-    hunt = f"'hearsay simulate --bug {name}' tries many runs"
-    return Bug(summary=mutant.summary, needs=f"{needs or 'luck'}{nodes}; {hunt}")
+    hint = f"'hearsay simulate --bug {name}' tries many runs"
+    return Bug(summary=mutant.summary, needs=f"{needs or 'luck'}{nodes}; {hint}")
 
 
 def _runtime_bug(name: str, mutant: RuntimeMutant) -> Bug:

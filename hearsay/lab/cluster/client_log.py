@@ -58,13 +58,15 @@ class ClientLog:
         """Let a process of the clients append too; nobody closes its copy, so it has no buffer."""
         return ClientLog, (self._path, 0)
 
-    def record_attempt(self, message: Message, sent: int, now: int, came: Message | str) -> None:
-        """Record a request and its result: ``came`` holds the reply, or why none arrived."""
-        attempt = Attempt(client=message.source, node=message.target, departed=sent)
-        if isinstance(came, Message):
-            attempt.returned, attempt.answer = now, answer_of(came)
+    def record_attempt(
+        self, message: Message, sent_ns: int, now_ns: int, reply: Message | str
+    ) -> None:
+        """Record a request and its result: ``reply`` holds the reply, or why none arrived."""
+        attempt = Attempt(client=message.source, node=message.target, departed=sent_ns)
+        if isinstance(reply, Message):
+            attempt.returned, attempt.answer = now_ns, describe_reply(reply)
         else:
-            attempt.answer = came
+            attempt.answer = reply
         self.record(attempt)
 
     def record(self, attempt: Attempt) -> None:
@@ -97,7 +99,7 @@ def read_attempts(path: Path, clock_origin_ns: int) -> list[Attempt]:
     return attempts
 
 
-def answer_of(message: Message) -> str:
+def describe_reply(message: Message) -> str:
     """Describe a node's reply as a verb phrase, such as "refused: ..." or "answered"."""
     match message.body:
         case NotLeader(leader=None):
@@ -114,17 +116,17 @@ def answer_of(message: Message) -> str:
 
 def by_operation(history: History, attempts: Iterable[Attempt]) -> dict[int, list[Attempt]]:
     """Group ``attempts`` by the index of their operation; each list is sorted by send time."""
-    of_client: dict[str, list[Attempt]] = {}
+    by_client: dict[str, list[Attempt]] = {}
     for attempt in sorted(attempts, key=lambda each: each.departed):
-        of_client.setdefault(attempt.client, []).append(attempt)
+        by_client.setdefault(attempt.client, []).append(attempt)
     found: dict[int, list[Attempt]] = {}
     for op in reversed(history.ops):
         # Attempts do not name their operation: the latest operation of a process takes the attempts
         # made since it began, and leaves the others to the operations before it.
-        mine = of_client.get(f"p{op.process}", [])
+        remaining = by_client.get(f"p{op.process}", [])
         taken: list[Attempt] = []
-        while mine and mine[-1].departed >= op.invoked:
-            taken.append(mine.pop())
+        while remaining and remaining[-1].departed >= op.invoked:
+            taken.append(remaining.pop())
         if taken:
             found[op.index] = taken[::-1]
     return found
@@ -136,10 +138,10 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
     ``attempts`` are grouped ``by_operation``.  The history cannot show this: a write that gets
     another's answer is mostly committed all the same, a moment later.
     """
-    told: dict[int, list[int]] = {}
-    for op, made in sorted(attempts.items()):
-        for index in (it.index for it in made if it.index is not None):
-            told.setdefault(index, []).append(op)
+    ops_by_index: dict[int, list[int]] = {}
+    for op, op_attempts in sorted(attempts.items()):
+        for index in (it.index for it in op_attempts if it.index is not None):
+            ops_by_index.setdefault(index, []).append(op)
     found = [
         Anomaly(
             "shared-index",
@@ -147,7 +149,11 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
             rule="each write has an entry of its own",
             evidence=tuple(ops[:2]),
         )
-        for index, ops in told.items()
+        for index, ops in ops_by_index.items()
         if len(ops) > 1
     ]
-    return conclude(found, Observations(used=len(told), what="indexes")) if told else None
+    return (
+        conclude(found, Observations(used=len(ops_by_index), what="indexes"))
+        if ops_by_index
+        else None
+    )

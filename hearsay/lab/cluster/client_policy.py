@@ -18,8 +18,8 @@ def policy_of(clients: ClientOptions) -> ClientPolicy:
     """Return how the sessions of such clients choose nodes and repeat requests."""
     return ClientPolicy(
         retries=Retries(clients.retries.value),
-        roams=clients.clients is Contact.ROAMING,
-        follows=clients.clients is Contact.LEADER,
+        round_robin=clients.clients is Contact.ROAMING,
+        follows_leader=clients.clients is Contact.LEADER,
     )
 
 

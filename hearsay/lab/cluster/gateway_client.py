@@ -64,42 +64,44 @@ class GatewayClient:
     async def _request(self, call: Call, request: Request) -> Outcome:
         match request:
             case ReadLog():
-                answer = await self._http.get("/log")
-                if answer.is_success:
-                    first = int(answer.headers["Log-First"])
-                    objects = answer.json()
+                response = await self._http.get("/log")
+                if response.is_success:
+                    first = int(response.headers["Log-First"])
+                    objects = response.json()
                     # The second half comes by ``from``, so that the checker sees both ways to read.
                     half = len(objects) // 2
-                    answer = await self._http.get("/log", params={"from": first + half})
-                    if answer.is_success:
-                        rest = answer.json()  # It is shorter if it comes from a node that lags.
+                    response = await self._http.get("/log", params={"from": first + half})
+                    if response.is_success:
+                        rest = response.json()  # It is shorter if it comes from a node that lags.
                         objects[half : half + len(rest)] = rest
                         return outcome_of_log_read(first, objects)
             case ReadKeys(keys=(key,), consistency=consistency):
                 # Users rely on the default being linearizable, so the checker must see the default.
                 is_default = consistency is Consistency.LINEARIZABLE
                 query = {} if is_default else {"consistency": consistency.value}
-                answer = await self._http.get(f"/kv/{key}", params=query)
-                if answer.is_success:
-                    return Ok(answer.json()["value"])
+                response = await self._http.get(f"/kv/{key}", params=query)
+                if response.is_success:
+                    return Ok(response.json()["value"])
             case _:
                 assert isinstance(call, Txn), call
                 texts = (json_of_entry(it.element) for it in call.micro if isinstance(it, Append))
-                departed = MonotonicClock().now()
-                answer = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
-                if answer.is_success:
-                    self._record_write(departed, answer.json()["index"])
+                sent_ns = MonotonicClock().now()
+                response = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
+                if response.is_success:
+                    self._record_write(sent_ns, response.json()["index"])
                     return Ok()
-        reason = f"HTTP {answer.status_code}: {answer.text}"
-        is_refused = answer.status_code == HTTPStatus.SERVICE_UNAVAILABLE or answer.is_client_error
+        reason = f"HTTP {response.status_code}: {response.text}"
+        is_refused = (
+            response.status_code == HTTPStatus.SERVICE_UNAVAILABLE or response.is_client_error
+        )
         return Failed(reason) if is_refused else Indeterminate(reason)
 
-    def _record_write(self, departed: int, index: int) -> None:
+    def _record_write(self, sent_ns: int, index: int) -> None:
         self._log.record(
             Attempt(
                 client=f"p{self._node.process}",
                 node=self._node.name,
-                departed=departed,
+                departed=sent_ns,
                 returned=MonotonicClock().now(),
                 answer=f"answered through its gateway: entry {index}",
                 index=index,

@@ -26,7 +26,7 @@ from hearsay.histories.call import (
     Increment,
     Indeterminate,
     ListCommitted,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Poll,
@@ -39,15 +39,15 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
-    answers_with,
+    is_valid_answer_count,
 )
 from hearsay.histories.notation import describe_call
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallRefused,
     CallTimedOut,
-    Ending,
     Execute,
     Request,
 )
@@ -60,9 +60,9 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
 )
 from hearsay.system_under_test.gossip_raft.core.types import NOT_A_LIST
-from hearsay.workloads.transactional import SPOILT
+from hearsay.workloads.transactional import ABORT_KEY
 
-MAY_LAG: Final = frozenset({"broadcast", "kafka", "watch"})
+STALE_READ_WORKLOADS: Final = frozenset({"broadcast", "kafka", "watch"})
 """The workloads that allow stale reads, which every node therefore answers by itself."""
 
 ENTRIES_MAX: Final = 1_000_000
@@ -102,7 +102,7 @@ def request_of(call: Call, workload: str, reads: Consistency = Consistency.LINEA
     """
     if workload == "log":
         return _raw_request(call)
-    return _request(call, Consistency.LOCAL if workload in MAY_LAG else reads)
+    return _request(call, Consistency.LOCAL if workload in STALE_READ_WORKLOADS else reads)
 
 
 def _raw_request(call: Call) -> Request:
@@ -123,31 +123,33 @@ def _request(call: Call, consistency: Consistency) -> Request:
         case Write(key=key, value=None):
             return Execute((core.Delete(key),))
         case Write(key=key, value=value):
-            return Execute((core.Put(key, _stored(value)),))
+            return Execute((core.Put(key, _storable(value)),))
         case CompareAndSet(key=key, expected=expected, replacement=replacement):
-            return Execute((core.Cas(key, _stored(expected), _stored(replacement)),))
+            return Execute((core.Cas(key, _storable(expected), _storable(replacement)),))
         case Append(key=key, element=element):
-            return Execute((core.Append(key, _stored(element)),))
+            return Execute((core.Append(key, _storable(element)),))
         case Add(key=key, element=element):
-            return Execute((core.AddToSet(key, _stored(element)),))
+            return Execute((core.AddToSet(key, _storable(element)),))
         case Enqueue(key=key, element=element):
-            return Execute((core.Enqueue(key, _stored(element)),))
+            return Execute((core.Enqueue(key, _storable(element)),))
         case Dequeue(key=key):
             return Execute((core.Dequeue(key),))
         case Increment(key=key, by=by):
             return Execute((core.Increment(key, by),))
         case Put(key=key, value=value, version=version):
-            return Execute((_versioned(key, _stored(value), version),))
+            return Execute((_versioned_put(key, _storable(value), version),))
         case Txn(micro=micro) if micro and all(isinstance(step, Poll) for step in micro):
             return ReadKeys(tuple(step.key for step in micro), consistency)
         case Txn(micro=micro):
-            return Execute((core.Txn(tuple(part for step in micro for part in _micro(step))),))
+            return Execute(
+                (core.Txn(tuple(part for step in micro for part in _micro_commands(step))),)
+            )
         case Contains(key=key):
             return ReadKeys((key,), consistency)
         case Acquire(key=key, owner=owner, permits=1):
-            return Execute((core.Cas(key, None, _stored(owner)),))
+            return Execute((core.Cas(key, None, _storable(owner)),))
         case Release(key=key, owner=owner, permits=1):
-            return Execute((core.Cas(key, _stored(owner), None),))
+            return Execute((core.Cas(key, _storable(owner), None),))
         case GenerateId(key=key):
             return Execute((core.Increment(key, 1),))
         case Transfer(source=source, target=target, amount=amount):
@@ -156,29 +158,29 @@ def _request(call: Call, consistency: Consistency) -> Request:
             raise UnsupportedCall(call)
 
 
-def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
+def _micro_commands(step: MicroOp) -> tuple[core.Get | core.Put | core.Append, ...]:
     match step:
         case Read(key=key) | Poll(key=key):
             return (core.Get(key),)
         case Write(key=key, value=value):
-            return (core.Put(key, _stored(value)),)
-        case Append(key=key, element=element) if key == SPOILT:
+            return (core.Put(key, _storable(value)),)
+        case Append(key=key, element=element) if key == ABORT_KEY:
             # The put makes the key a number, so the append and its transaction are refused.
-            return core.Put(key, 0), core.Append(key, _stored(element))
+            return core.Put(key, 0), core.Append(key, _storable(element))
         case Append(key=key, element=element):
-            return (core.Append(key, _stored(element)),)
+            return (core.Append(key, _storable(element)),)
         case Send(key=key, element=element):
             # The length of the list right after the append gives the offset of the element.
-            return core.Append(key, _stored(element)), core.Get(key)
+            return core.Append(key, _storable(element)), core.Get(key)
         case Commit(key=key, offset=offset):
-            return (core.Put(f"{key}{_COMMITTED}", offset),)
+            return (core.Put(f"{key}{_COMMITTED_SUFFIX}", offset),)
         case ListCommitted(key=key):
-            return (core.Get(f"{key}{_COMMITTED}"),)
+            return (core.Get(f"{key}{_COMMITTED_SUFFIX}"),)
         case _:
             assert_never(step)
 
 
-def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
+def _versioned_put(key: str, value: core.Scalar, version: int) -> core.Txn:
     """Return a transaction that writes ``value``, and is refused if ``version`` is outdated.
 
     ``key`` holds the list [value, version]. The store has no conditional transactions, but it
@@ -188,11 +190,11 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
 
     Clients must not name a future version: its guard key is unused, so the put would succeed.
     """
-    cell = f"{key}@{version}"
+    guard_key = f"{key}@{version}"
     return core.Txn(
         (
-            core.Append(cell, 0),
-            core.Put(cell, 0),
+            core.Append(guard_key, 0),
+            core.Put(guard_key, 0),
             core.Put(key, None),
             core.Append(key, value),
             core.Append(key, version + 1),
@@ -200,24 +202,24 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
     )
 
 
-def outcome_of(call: Call, ending: Ending) -> Outcome:
-    """Return the outcome of ``call``, given the answer, refusal or timeout in ``ending``.
+def outcome_of(call: Call, result: CallOutcome) -> Outcome:
+    """Return the outcome of ``call``, given the answer, refusal or timeout in ``result``.
 
     An answer of the wrong shape comes from a broken system.  It does not tell what the call did or
     saw, so the outcome is indeterminate.
     """
-    match ending:
+    match result:
         case CallAnswered(reply=Results(position=position, results=results)):
-            return _executed(call, position, results)
+            return _outcome_of_results(call, position, results)
         case CallAnswered(reply=Values(values=values)) if isinstance(call, Read):
             return _ok(call, values)
-        case CallAnswered(reply=Values(values=(held,))) if isinstance(call, Contains):
-            elements = held if isinstance(held, tuple) else ()
-            return Ok(_stored(call.element) in elements)
+        case CallAnswered(reply=Values(values=(current,))) if isinstance(call, Contains):
+            elements = current if isinstance(current, tuple) else ()
+            return Ok(_storable(call.element) in elements)
         case CallAnswered(reply=Values(values=values)) if isinstance(call, Txn):
             return _ok(call, values)
         case CallAnswered(reply=LogEntries() as page) if isinstance(call, Read):
-            return _log_page(page)
+            return _outcome_of_log_page(page)
         case CallAnswered(reply=reply):
             return Indeterminate(f"malformed answer: {reply}")
         case CallRefused(reason=reason):
@@ -225,10 +227,10 @@ def outcome_of(call: Call, ending: Ending) -> Outcome:
         case CallTimedOut(reason=reason):
             return Indeterminate(reason)
         case _:
-            assert_never(ending)
+            assert_never(result)
 
 
-def _executed(
+def _outcome_of_results(
     call: Call, position: core.Position, results: tuple[core.Executed | core.Refused, ...]
 ) -> Outcome:
     refused = [result.reason for result in results if isinstance(result, core.Refused)]
@@ -239,11 +241,11 @@ def _executed(
             return Ok(True)
         case _, (core.Refused(reason=reason),):
             return Failed(reason)
-        case Acquire(), (core.Executed(values=(held,)),):
+        case Acquire(), (core.Executed(values=(current,)),):
             # The log index only grows, so it can be the fencing token (Kleppmann 2016).
-            return Ok(position.index) if held is None else Failed(f"held by {held}")
-        case Release(owner=owner), (core.Executed(values=(held,)),):
-            return Ok() if held == owner else Failed(f"held by {held}")
+            return Ok(position.index) if current is None else Failed(f"held by {current}")
+        case Release(owner=owner), (core.Executed(values=(current,)),):
+            return Ok() if current == owner else Failed(f"held by {current}")
         case Transfer(), (core.Executed(), core.Executed()):
             return Ok()
         case _, (core.Executed(values=values),):
@@ -259,7 +261,7 @@ def _executed(
 
 def json_of_entry(element: Scalar) -> str:
     """Return the JSON of a raw entry that holds ``element``, or "{}" if the element is None."""
-    return json.dumps({} if element is None else {_ELEMENT: _stored(element)})
+    return json.dumps({} if element is None else {_ELEMENT: _storable(element)})
 
 
 def outcome_of_log_read(dropped: int, entries: Iterable[Any]) -> Outcome:
@@ -273,7 +275,7 @@ def outcome_of_log_read(dropped: int, entries: Iterable[Any]) -> Outcome:
         return Indeterminate("malformed answer: a log entry is not in this workload's format")
 
 
-def _log_page(page: LogEntries) -> Outcome:
+def _outcome_of_log_page(page: LogEntries) -> Outcome:
     raw = (command for entry in page.entries for command in entry.commands)
     # Parsed lazily, so that a command which is not raw JSON makes the answer malformed.
     objects = (json.loads(command.json) for command in raw)  # type: ignore[union-attr]
@@ -290,30 +292,32 @@ def _element(entry: dict[str, Any]) -> Any:
 
 _ELEMENT: Final = "element"
 
-_COMMITTED: Final = "@committed"
+_COMMITTED_SUFFIX: Final = "@committed"
 """Follows the name of a log in the key that holds its committed offset."""
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
-    if not answers_with(call, len(values)):
+    if not is_valid_answer_count(call, len(values)):
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
         return Ok(*values)
     answered = (step for step in call.micro if isinstance(step, Read | Send | Poll | ListCommitted))
-    return Ok(*(_step_result(step, held) for step, held in zip(answered, values, strict=True)))
+    return Ok(
+        *(_step_result(step, current) for step, current in zip(answered, values, strict=True))
+    )
 
 
-def _step_result(step: Read | Send | Poll | ListCommitted, held: core.Value) -> Value:
+def _step_result(step: Read | Send | Poll | ListCommitted, current: core.Value) -> Value:
     """Return the result of one step of a transaction, as the history records it.
 
-    The cluster only reports ``held``, the value of the step's key after the step. A ``Read``
+    The cluster only reports ``current``, the value of the step's key after the step. A ``Read``
     returns that value. A ``Send`` returns the offset of the last message in it. A ``Poll`` returns
     the flat tuple (offset, message, offset, message, ...).
     """
-    log = held if isinstance(held, tuple) else ()
+    log = current if isinstance(current, tuple) else ()
     match step:
         case Read() | ListCommitted():
-            return held
+            return current
         case Send():
             return len(log) - 1 if log else None
         case Poll(start=start):
@@ -323,7 +327,7 @@ def _step_result(step: Read | Send | Poll | ListCommitted, held: core.Value) -> 
             assert_never(step)
 
 
-def _stored(value: Scalar) -> core.Scalar:
+def _storable(value: Scalar) -> core.Scalar:
     # True == 1 and 1.0 == 1 would make two writes look alike to a checker.
     assert not isinstance(value, bool | float), f"cannot store a bool or a float: {value!r}"
     return value

@@ -39,11 +39,11 @@ class SessionClient:
             self.asked = ""
             return await self._gateway.call(call)
         first, *later = requests_of(call, self._workload, self._reads)
-        ending = await self._session.call(first)
-        while later and isinstance(ending, CallAnswered):
-            ending = await self._session.call(later.pop(0))
-        self.asked = self._session.asked or ""
-        return outcome_of(call, ending)
+        result = await self._session.call(first)
+        while later and isinstance(result, CallAnswered):
+            result = await self._session.call(later.pop(0))
+        self.asked = self._session.last_target or ""
+        return outcome_of(call, result)
 
     async def close(self) -> None:
         await self._session.close()

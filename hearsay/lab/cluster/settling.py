@@ -18,39 +18,41 @@ Statuses = Mapping[NodeId, Status]
 _STILL_RECOVERING: Final = "has all entries again after losing its disk, but still does not vote"
 
 
-def waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
+def pending_waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
     """Return what each node still waits for before the cluster is settled.
 
     ``statuses`` were all taken at one moment; nodes that did not answer are missing.
     """
     found = [Wait(node, (), "it does not answer") for node in nodes if node not in statuses]
-    found += [wait for node in statuses for wait in _deafness(node, nodes, statuses)]
+    found += [wait for node in statuses for wait in _unreachable_waits(node, nodes, statuses)]
     leaders = [node for node in nodes if node in statuses and statuses[node].role == "leader"]
     if not leaders:
-        found += [_candidacy(node, statuses) for node in nodes if node in statuses]
+        found += [_election_wait(node, statuses) for node in nodes if node in statuses]
         return tuple(found)
     leader = max(leaders, key=lambda node: statuses[node].term)
     for node in nodes:
         if node not in statuses:
             continue
         if node == leader:
-            found += _of_leader(leader, nodes, statuses)
+            found += _leader_waits(leader, nodes, statuses)
         else:
-            found += _of_follower(node, leader, statuses)
+            found += _follower_waits(node, leader, statuses)
     return tuple(found)
 
 
-def _deafness(node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> Iterator[Wait]:
-    heard = statuses[node].reachable
-    unheard = tuple(peer for peer in nodes if peer != node and peer not in heard)
-    if unheard:
-        yield Wait(node, unheard, "it has not heard from these nodes recently")
+def _unreachable_waits(
+    node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses
+) -> Iterator[Wait]:
+    reachable = statuses[node].reachable
+    unreachable = tuple(peer for peer in nodes if peer != node and peer not in reachable)
+    if unreachable:
+        yield Wait(node, unreachable, "it has not heard from these nodes recently")
 
 
 # --- nobody leads ----------------------------------------------------------------------
 
 
-def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
+def _election_wait(node: NodeId, statuses: Statuses) -> Wait:
     """Explain why ``node`` has not been elected, in a cluster that has no leader.
 
     The result has a reason, such as "it is not a voter", and the nodes that ``node`` is waiting
@@ -64,27 +66,29 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
     if is_recovering(node, status):
         return Wait(node, others, "it has lost its disk, so another node must become leader")
     if status.role == "follower" and status.leader is not None:
-        return Wait(node, (), f"it does not campaign, because it still {belief(status)}")
+        return Wait(
+            node, (), f"it does not campaign, because it still {describe_known_leader(status)}"
+        )
     refusing: dict[str | None, list[NodeId]] = {}
     for voter in others:
-        refusing.setdefault(_refusal(voter, status, statuses), []).append(voter)
+        refusing.setdefault(_vote_refusal_reason(voter, status, statuses), []).append(voter)
     willing = tuple(refusing.pop(None, ()))
     awaited = tuple(voter for voter in others if voter not in willing)
     needed = len(voters) // 2 + 1
     role = status.role.replace("_", "-")
-    said = f"as {role} in term {status.term} it needs {needed} of {len(voters)} votes"
+    reason = f"as {role} in term {status.term} it needs {needed} of {len(voters)} votes"
     if status.role == "follower":
-        said = f"it {belief(status)} in term {status.term} and does not campaign"
+        reason = f"it {describe_known_leader(status)} in term {status.term} and does not campaign"
     elif willing and len(willing) + 1 >= needed:
         # Enough voters are willing, so do not blame the ones that refuse.
-        said += f", and its own vote plus {', '.join(willing)} would elect it"
+        reason += f", and its own vote plus {', '.join(willing)} would elect it"
         awaited = willing
-    for why, alike in refusing.items():
-        said += f"; {'each of ' if len(alike) > 1 else ''}{', '.join(alike)} {why}"
-    return Wait(node, awaited or others, said)
+    for why, group in refusing.items():
+        reason += f"; {'each of ' if len(group) > 1 else ''}{', '.join(group)} {why}"
+    return Wait(node, awaited or others, reason)
 
 
-def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None:
+def _vote_refusal_reason(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None:
     """Return why ``voter`` would not vote for ``candidate``, if its status shows a reason."""
     status = statuses.get(voter)
     if status is None:
@@ -92,7 +96,7 @@ def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None
     if is_recovering(voter, status):
         return "has lost its disk and does not vote yet"
     if status.last > candidate.last:
-        return f"has a newer log, up to {_position(status.last)}"
+        return f"has a newer log, up to {_format_position(status.last)}"
     if status.leader is not None:
         return f"believes that {status.leader} leads term {status.term}"
     if status.term > candidate.term:
@@ -105,7 +109,7 @@ def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None
 # --- somebody leads --------------------------------------------------------------------
 
 
-def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> Iterator[Wait]:
+def _leader_waits(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> Iterator[Wait]:
     status = statuses[leader]
     membership = status.membership
     for node in nodes:
@@ -119,41 +123,43 @@ def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) ->
         voter: record
         for voter in membership.voters
         if voter != leader
-        and not _counts(record := _record(status, voter), status.term, status.last)
+        and not _has_replicated(record := _gossip_record(status, voter), status.term, status.last)
     }
-    reports = "".join(f"; {voter} {_report(record)}" for voter, record in behind.items())
+    reports = "".join(f"; {voter} {_describe_record(record)}" for voter, record in behind.items())
     yield Wait(
         leader,
         tuple(behind),
-        f"it leads term {status.term} with entries up to {_position(status.last)}, of which those"
+        f"it leads term {status.term} with entries up to {_format_position(status.last)}, of which those"
         f" up to {status.commit.index} are committed{reports}",
     )
 
 
-def _counts(record: GossipRecord | None, term: int, last: Position) -> bool:
+def _has_replicated(record: GossipRecord | None, term: int, last: Position) -> bool:
     """Return whether a node's gossip ``record`` has this term and a log position >= ``last``."""
     return record is not None and record.term == term and record.last >= last
 
 
-def _report(record: GossipRecord | None) -> str:
+def _describe_record(record: GossipRecord | None) -> str:
     if record is None:
         return "has reported nothing"
     lost = ", after losing its disk" if record.recovering else ""
-    return f"has reported last entry {_position(record.last)} while in term {record.term}{lost}"
+    return (
+        f"has reported last entry {_format_position(record.last)} while in term {record.term}{lost}"
+    )
 
 
-def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[Wait]:
-    status, leading = statuses[node], statuses[leader]
-    if status.leader != leader or status.term != leading.term:
+def _follower_waits(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[Wait]:
+    status, leader_status = statuses[node], statuses[leader]
+    if status.leader != leader or status.term != leader_status.term:
         yield Wait(
             node,
             (leader,),
-            f"it is a {status.role} in term {status.term} and {belief(status)}; {leader} leads term"
-            f" {leading.term}",
+            f"it is a {status.role} in term {status.term} and {describe_known_leader(status)}; {leader} leads term"
+            f" {leader_status.term}",
         )
-    if status.last != leading.last:
-        yield _for_entries(node, leader, statuses)
-    elif status.commit != leading.commit or status.applied != status.commit.index:
+    if status.last != leader_status.last:
+        yield _replication_wait(node, leader, statuses)
+    elif status.commit != leader_status.commit or status.applied != status.commit.index:
         yield Wait(
             node,
             (leader if status.source is None else status.source,),
@@ -165,26 +171,30 @@ def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[W
         yield Wait(node, peers, f"it {_STILL_RECOVERING}")
 
 
-def _for_entries(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
+def _replication_wait(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
     status = statuses[node]
     source = status.source
     reason = (
-        f"it has entries up to {_position(status.last)}, {leader} up to"
-        f" {_position(statuses[leader].last)}"
+        f"it has entries up to {_format_position(status.last)}, {leader} up to"
+        f" {_format_position(statuses[leader].last)}"
     )
     if source is None:
         return Wait(node, (leader,), f"{reason}; it pulls from no node")
-    circle = _circle(node, statuses)
-    if circle:
-        return Wait(node, (source,), f"{reason}; nodes pull in a circle: {' <- '.join(circle)}")
+    cycle = _source_cycle(node, statuses)
+    if cycle:
+        return Wait(node, (source,), f"{reason}; nodes pull in a circle: {' <- '.join(cycle)}")
     other = statuses.get(source)
     if other is None:
         return Wait(node, (source,), f"{reason}; it pulls from {source}, which does not answer")
-    held = f"{reason}; it pulls from {source}, which has entries up to {_position(other.last)}"
-    return Wait(node, (source,), held if source != leader else f"{reason}; it pulls from {source}")
+    detail = (
+        f"{reason}; it pulls from {source}, which has entries up to {_format_position(other.last)}"
+    )
+    return Wait(
+        node, (source,), detail if source != leader else f"{reason}; it pulls from {source}"
+    )
 
 
-def _circle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
+def _source_cycle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
     """Return the cycle of sync sources from ``node`` back to itself; ``()`` if there is none."""
     path = [node]
     while len(path) <= len(statuses):
@@ -197,27 +207,27 @@ def _circle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
     return ()
 
 
-def _record(status: Status, node: NodeId) -> GossipRecord | None:
+def _gossip_record(status: Status, node: NodeId) -> GossipRecord | None:
     return next((record for record in status.records if record.node == node), None)
 
 
-def _position(position: Position) -> str:
+def _format_position(position: Position) -> str:
     return f"{position.index} of term {position.term}"
 
 
-def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
+def disconnected_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
     """Describe the first node that gave no status or cannot hear a peer, or return ``None``."""
     for node in nodes:
         status = statuses.get(node)
         if status is None:
             return f"{node} does not answer"
-        deaf = [peer for peer in nodes if peer != node and peer not in status.reachable]
-        if deaf:
-            return f"{node} does not hear {', '.join(deaf)}"
+        unreachable = [peer for peer in nodes if peer != node and peer not in status.reachable]
+        if unreachable:
+            return f"{node} does not hear {', '.join(unreachable)}"
     return None
 
 
-def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
+def unsettled_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
     """Return why the cluster is not at rest; ``None`` if it is.
 
     At rest there is one leader, and all nodes vote and have the same log, committed and applied.
@@ -227,18 +237,18 @@ def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -
         return f"no answer from {', '.join(silent)}"
     leaders = [node for node in nodes if statuses[node].role == "leader"]
     if not leaders:
-        return f"no node leads{_mistaken(nodes, statuses)}"
+        return f"no node leads{_describe_stale_leader(nodes, statuses)}"
     if len(leaders) > 1:
         return f"several nodes lead: {', '.join(leaders)}"
     leader = statuses[leaders[0]]
     voters = leader.membership.voters
-    if strangers := [node for node in nodes if node not in voters]:
-        return f"the leader, {leaders[0]}, does not count {', '.join(strangers)} among the voters"
+    if non_voters := [node for node in nodes if node not in voters]:
+        return f"the leader, {leaders[0]}, does not count {', '.join(non_voters)} among the voters"
     for node in nodes:
         status = statuses[node]
         if status.leader != leaders[0]:
-            return f"{node} {belief(status)}, but {leaders[0]} leads"
-        if behind := _unfinished(node, status, leaders[0], leader.last):
+            return f"{node} {describe_known_leader(status)}, but {leaders[0]} leads"
+        if behind := _describe_lag(node, status, leaders[0], leader.last):
             return behind
         # Recovery needs an answer from every member, so it cannot end while one is gone for good.
         if is_recovering(node, status) and set(status.membership.members) <= set(nodes):
@@ -248,11 +258,11 @@ def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -
 
 def is_recovering(node: NodeId, status: Status) -> bool:
     """Return whether ``node`` has lost its disk, and neither votes nor counts in quorums yet."""
-    record = _record(status, node)
+    record = _gossip_record(status, node)
     return record is not None and record.recovering
 
 
-def _mistaken(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str:
+def _describe_stale_leader(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str:
     """Return a clause like ", but n1 believes that n0 leads", or "" if no node names a leader.
 
     The caller has found that no node actually leads.
@@ -264,7 +274,7 @@ def _mistaken(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> s
     return ""
 
 
-def _unfinished(node: NodeId, status: Status, leader: NodeId, last: Position) -> str:
+def _describe_lag(node: NodeId, status: Status, leader: NodeId, last: Position) -> str:
     """Say how ``node`` lags behind ``leader``, whose log ends at ``last``; "" if it does not."""
     if status.last != last:
         return (
@@ -281,12 +291,12 @@ def _unfinished(node: NodeId, status: Status, leader: NodeId, last: Position) ->
     return ""
 
 
-def belief(status: Status) -> str:
+def describe_known_leader(status: Status) -> str:
     """Return a phrase such as "believes that n0 leads" or "knows no leader"."""
     return "knows no leader" if status.leader is None else f"believes that {status.leader} leads"
 
 
-def rest(status: Status) -> str:
+def describe_settled(status: Status) -> str:
     """Describe a settled cluster (leader, term, log length), given the status of any node."""
     last = status.last
     return (

@@ -15,13 +15,18 @@ from typing import Final, Literal, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
-from hearsay.lab.cluster.admin import Control
+from hearsay.lab.cluster.admin import ClusterAdmin
 from hearsay.lab.cluster.client_log import ClientLog
 from hearsay.lab.cluster.client_policy import GRACE_MS, policy_of, session_timeouts
 from hearsay.lab.cluster.gateway_client import ACK_PORT, HTTP_PORT, GatewayClient, gateway_problem
 from hearsay.lab.cluster.requests import consistencies_of
 from hearsay.lab.cluster.session_client import SessionClient
-from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
+from hearsay.lab.cluster.settling import (
+    describe_settled,
+    disconnected_reason,
+    pending_waits,
+    unsettled_reason,
+)
 from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
 from hearsay.lab.own_faults import (
     CLOCK_CUT,
@@ -34,7 +39,7 @@ from hearsay.lab.own_faults import (
 from hearsay.nemesis.evidence import Evidence
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.runs.workload_file import clients_of
+from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -42,7 +47,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     TransferLeadership,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
-from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
+from hearsay.system_under_test.gossip_raft.runtime.clock import unix_time_s
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     GATEWAY_MODULE,
     NODE_MODULE,
@@ -56,7 +61,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.mutants import with_bug
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import Redirects
+from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import module_command
 from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
@@ -70,14 +75,14 @@ ELECTIONS_MAX: Final = 3
 STALL_SLACK_S: Final = 4.0
 """A stall may last for ``ELECTIONS_MAX`` elections, and this long for catching up and redirects."""
 SHARING_RATE_MIN_HZ: Final = 500
-"""From this rate on, processes share connections and ``Redirects``, which saves most messages.
+"""From this rate on, processes share connections and ``RedirectCache``, which saves most messages.
 
 Below it, the first processes are on their own, so that faults have more to hit.  Their successors
 do share: if each one connected to every node, time-outs would cause ever more time-outs.
 """
 
 
-def _last_record(file: Path) -> int:
+def _last_record_offset(file: Path) -> int:
     """Return where the last record of a log begins; a snapshot is one whole, with a checksum."""
     data = file.read_bytes()
     if is_snapshot(file):
@@ -101,7 +106,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         syncs_directories=True,
         # No Raft node can notice that the end of its log is missing, or that its files are old.
         tolerates_damage=("flip-bit", "zero-block", "wipe"),
-        last_write=_last_record,
+        last_write=_last_record_offset,
     )
     # A handler that raises fails only its own call, which to a client looks like any lost answer.
     # Cancellations, and gRPC's other errors, hit the calls that are under way when a server stops.
@@ -166,14 +171,16 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
 
     def for_run(self, options: RunOptions) -> Self:
         self._options = options
-        self._policy = replace(policy_of(clients_of(options)), retries=Retries(self.retries))
+        self._policy = replace(policy_of(client_options_of(options)), retries=Retries(self.retries))
         self._connections: Connections | None = None
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
         is_busy = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
-        self._sharing_from = math.inf if is_limited else 0 if is_busy else options.concurrency
-        self._redirects = Redirects() if is_busy else None
-        self._closing = AsyncExitStack()
+        self._first_sharing_process = (
+            math.inf if is_limited else 0 if is_busy else options.concurrency
+        )
+        self._redirects = RedirectCache() if is_busy else None
+        self._exit_stack = AsyncExitStack()
         return self
 
     # --- life cycle ------------------------------------------------------------
@@ -181,7 +188,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     async def command(self, node: Node) -> list[str] | list[list[str]]:
         if node.starts:  # After its failures, the old connection would wait before the next try.
             await self.control.disconnect(NodeId(node.name))
-        founders = self._founders(node)
+        founders = self._initial_members(node)
         spec = NodeSpec(
             id=NodeId(node.name),
             address=_address(node),
@@ -197,19 +204,19 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             topology=self.topology(),
             gateway=f"{node.host}:{node.port(HTTP_PORT)}" if self.gateway else None,
             bug=self.bug or None,
-            seed=self._options.stream("node", node.name).getrandbits(32),
+            seed=self._options.rng("node", node.name).getrandbits(32),
         )
-        arguments = spec.configure(_run_of(node).name)
+        arguments = spec.configure(_run_directory(node).name)
         arguments.append("--quiet")
         if not self.bug:  # A planted bug tests the checkers, so its node must not give it away.
             arguments.append("--verify")
         if node.is_damaged:
-            arguments += ["--rebuild", str(seconds_since_1970())]
+            arguments += ["--rebuild", str(unix_time_s())]
         program = [*module_command(NODE_MODULE), *arguments]
         # As a program of the node, the gateway has its links, and is killed and paused with it.
         return [program, self._gateway_command(node)] if self.gateway else program
 
-    def _founders(self, node: Node) -> tuple[NodeId, ...]:
+    def _initial_members(self, node: Node) -> tuple[NodeId, ...]:
         return tuple(map(NodeId, sorted(node.members)))[: self.founders or None]
 
     def _gateway_command(self, node: Node) -> list[str]:
@@ -223,26 +230,26 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         ]
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        run = _run_of(nodes[0])
+        run = _run_directory(nodes[0])
         self._cluster = run.name
         self._client_log = ClientLog(run / "clients.jsonl")
-        self._closing.callback(self._client_log.close)
+        self._exit_stack.callback(self._client_log.close)
         addresses = {NodeId(node.name): _address(node) for node in nodes}
-        self.control = Control(addresses, self._cluster)
-        self._closing.push_async_callback(self.control.disconnect, *addresses)
+        self.control = ClusterAdmin(addresses, self._cluster)
+        self._exit_stack.push_async_callback(self.control.disconnect, *addresses)
         for node in nodes:
-            if node.name not in self._founders(node):
+            if node.name not in self._initial_members(node):
                 await self.add_node(node, nodes)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
         del nodes
-        await self._closing.aclose()
+        await self._exit_stack.aclose()
 
     def connect(self, node: Node) -> SessionClient:
         # A process leaves after a time-out, which a dead connection may have caused.  So its
         # successors share new ones.
-        is_alone = (node.process or 0) < self._sharing_from
-        if is_alone or self._connections is None or self._connections.was_left:
+        has_own_connections = (node.process or 0) < self._first_sharing_process
+        if has_own_connections or self._connections is None or self._connections.has_closed_user:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
             self._connections = with_bug(Connections, self.bug)(addresses, self._cluster)
@@ -252,7 +259,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             NodeId(node.name),
             session_timeouts(self._options),
             policy=self._policy,
-            witness=self._client_log.record_attempt,
+            on_attempt=self._client_log.record_attempt,
             redirects=self._redirects,
         )
         reads = consistencies_of(self.reads)
@@ -275,41 +282,47 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     async def unsettled(self, nodes: Sequence[Node]) -> Settling:
         names = _names(nodes)
         statuses = await self.control.statuses()
-        if (reason := disagreement(names, statuses)) is not None:
-            disconnected = disconnection(names, statuses)
-            return Settling(reason=reason, disconnected=disconnected, waits=waits(names, statuses))
+        if (reason := unsettled_reason(names, statuses)) is not None:
+            disconnected = disconnected_reason(names, statuses)
+            return Settling(
+                reason=reason, disconnected=disconnected, waits=pending_waits(names, statuses)
+            )
         if self.gateway:
             for node in nodes:
                 if (problem := await gateway_problem(node)) is not None:
                     return Settling(reason=problem, disconnected=problem)
-        return Settling(summary=rest(statuses[names[0]]))
+        return Settling(summary=describe_settled(statuses[names[0]]))
 
     # --- membership ------------------------------------------------------------
 
     async def indispensable(self, node: Node, nodes: Sequence[Node]) -> str | None:
         del nodes
-        return await self.control.obstacle(NodeId(node.name), stays=True)
+        return await self.control.unsafe_loss_reason(NodeId(node.name), stays_member=True)
 
     async def remove_node(self, node: Node, nodes: Sequence[Node]) -> Evidence:
         del nodes
         name = NodeId(node.name)
-        if (obstacle := await self.control.obstacle(name, stays=False)) is not None:
-            return Evidence(obstacle, effect=False)
+        if (reason := await self.control.unsafe_loss_reason(name, stays_member=False)) is not None:
+            return Evidence(reason, effect=False)
         return await self.control.administer(RemoveServer(name), f"{name} was removed")
 
     async def add_node(self, node: Node, nodes: Sequence[Node]) -> Evidence:
         del nodes
         name = NodeId(node.name)
-        said: list[str] = []
-        over = deadline_after(READMISSION_TIMEOUT_S)
-        while (missing := await self.control.outsiders([name])) != ():
-            if over():
-                return Evidence("; ".join((*said, f"{name} did not rejoin in time")), effect=False)
+        messages: list[str] = []
+        is_expired = deadline_after(READMISSION_TIMEOUT_S)
+        while (missing := await self.control.non_members([name])) != ():
+            if is_expired():
+                return Evidence(
+                    "; ".join((*messages, f"{name} did not rejoin in time")), effect=False
+                )
             if missing:  # ``None`` means that nobody can tell yet whether it is a member.
                 request = AddServer(name, node.address_of(name))
-                said.append((await self.control.administer(request, f"{name} was added")).words)
+                messages.append(
+                    (await self.control.administer(request, f"{name} was added")).description
+                )
             await pause(POLL_INTERVAL_S)
-        return Evidence("; ".join(said), effect=True)
+        return Evidence("; ".join(messages), effect=True)
 
     async def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> Evidence:
         del nodes
@@ -317,7 +330,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         return await self.control.administer(request, "leadership was handed over")
 
 
-def _run_of(node: Node) -> Path:
+def _run_directory(node: Node) -> Path:
     """Return the run's directory; its name is the cluster's, so that no two runs can mix."""
     return node.directory.parents[1]
 

@@ -54,7 +54,7 @@ LIVE_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
 _HEARTBEAT_INTERVAL_MS: Final = 100
 
 
-def draw(rng: random.Random, name: str) -> int:
+def sample_setting(rng: random.Random, name: str) -> int:
     """Choose one of the ``VALUES`` of the setting ``name``."""
     return rng.choice(VALUES[name])
 

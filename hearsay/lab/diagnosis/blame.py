@@ -1,7 +1,7 @@
 """Find the node that is to blame for a wrong log, commit point, voter set or snapshot.
 
 The node on which a violation shows has often only copied bad data from another node. Each
-function returns ``NOTHING`` unless the traces prove its diagnosis.
+function returns ``NO_DIAGNOSIS`` unless the traces prove its diagnosis.
 """
 
 from __future__ import annotations
@@ -21,120 +21,128 @@ from hearsay.histories.cluster.trace import (
     SourceChosen,
 )
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import seconds
-from hearsay.judging.diagnosis import NOTHING, Diagnosis
-from hearsay.lab.diagnosis.traced import Traced, log_after, names
+from hearsay.histories.quantities import format_seconds
+from hearsay.judging.diagnosis import NO_DIAGNOSIS, Diagnosis
+from hearsay.lab.diagnosis.traced import ClusterTraces, format_nodes, replay_log
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
-COMPARE: Final = (
+RULE_REPORT_MISMATCH: Final = (
     "a sync source that lacks the puller's last entry must only say that their logs differ"
 )
-OWN_BRANCH: Final = (
+RULE_GOSSIPED_COMMIT: Final = (
     "a follower may adopt a gossiped commit point only if its log ends in that point's term"
 )
-FOLLOW_COMMIT: Final = "a follower may commit only entries that a leader has committed"
-VOTERS: Final = (
+RULE_FOLLOWER_COMMIT: Final = "a follower may commit only entries that a leader has committed"
+RULE_VOTERS_FROM_LOG: Final = (
     "a node must take the set of voters from its log, even after a restart or a snapshot"
 )
 
 
-def wrong_commit(run: Traced, node: str, at: int) -> Diagnosis:
-    """Explain why, at time ``at``, a follower committed an entry that no leader had committed."""
-    commits = run.events(node, Committed, at, at)
+def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
+    """Explain why, at time ``at_ns``, a follower committed an entry that no leader had committed."""
+    commits = run.events(node, Committed, at_ns, at_ns)
     if not commits or any(each.leader_term is not None for each in commits):
-        return NOTHING
+        return NO_DIAGNOSIS
     commit = commits[-1]
-    index, term, teller = commit.index, commit.term, commit.learned_from
-    if teller in run.traces and not _appended(run, teller, index, term):
-        source_term = run.log(teller, at).get(index)
-        has = (
+    index, term, sender = commit.index, commit.term, commit.learned_from
+    if sender in run.traces and not _appends_of(run, sender, index, term):
+        source_term = run.log(sender, at_ns).get(index)
+        detail = (
             f" (its entry {index} is of term {source_term})"
             if source_term not in {None, term}
             else ""
         )
         return Diagnosis(
-            f"{node} pulled from {teller}, which sent its own commit point as if their logs"
-            f" matched; but {teller} never had entry {index} of term {term}{has}",
-            (teller,),
-            rule=COMPARE,
+            f"{node} pulled from {sender}, which sent its own commit point as if their logs"
+            f" matched; but {sender} never had entry {index} of term {term}{detail}",
+            (sender,),
+            rule=RULE_REPORT_MISMATCH,
         )
-    applied = (e for other in run.traces for e in run.events(other, Applied, 0, at))
-    rival = next((e for e in applied if e.index == index and e.term != term), None)
-    if teller == "gossip" and rival is not None:
+    applied = (e for other in run.traces for e in run.events(other, Applied, 0, at_ns))
+    conflicting = next((e for e in applied if e.index == index and e.term != term), None)
+    if sender == "gossip" and conflicting is not None:
         return Diagnosis(
-            f"the committed entry {index} is of term {rival.term}; {node} adopted a commit point"
+            f"the committed entry {index} is of term {conflicting.term}; {node} adopted a commit point"
             f" from gossip, although its own entry {index} is of term {term}",
-            rule=OWN_BRANCH,
+            rule=RULE_GOSSIPED_COMMIT,
         )
-    copies = [each for each in _appended(run, node, index, term) if each.at <= at]
+    copies = [each for each in _appends_of(run, node, index, term) if each.at <= at_ns]
     source = _source_of(run, node, copies[-1]) if copies else ""
-    points = run.life.commit_points.get(source, ())
-    known = max((point.value for point in points if point.at <= at), default=index)
-    if known < index and _appended(run, source, index, term):
-        said = f"{node} had pulled that entry from {source}, whose commit point was only {known}"
-        return Diagnosis(said, rule=FOLLOW_COMMIT)
-    return Diagnosis(rule=FOLLOW_COMMIT)
+    points = run.timeline.commit_points.get(source, ())
+    known = max((point.value for point in points if point.at <= at_ns), default=index)
+    if known < index and _appends_of(run, source, index, term):
+        message = f"{node} had pulled that entry from {source}, whose commit point was only {known}"
+        return Diagnosis(message, rule=RULE_FOLLOWER_COMMIT)
+    return Diagnosis(rule=RULE_FOLLOWER_COMMIT)
 
 
-def wrong_entry(run: Traced, node: str, at: int) -> Diagnosis:
+def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     """Blame the sync source of ``node`` if it sent an entry although their logs did not match.
 
     Example: n1 sent entry 8 to n2, but entry 7 has term 3 on n1 and term 2 on n2. Only the first
-    entry that ``node`` appended at time ``at`` is examined. Return ``NOTHING`` if the traces show
+    entry that ``node`` appended at time ``at_ns`` is examined. Return ``NO_DIAGNOSIS`` if the traces show
     no such mismatch.
     """
-    for entry in run.events(node, Appended, at, at)[:1]:
+    for entry in run.events(node, Appended, at_ns, at_ns)[:1]:
         source = _source_of(run, node, entry)
         index = entry.index - 1
-        sent = _appended(run, source, entry.index, entry.term)
+        sent = _appends_of(run, source, entry.index, entry.term)
         if not sent or sent[0].digest != entry.digest:
             continue
-        own = log_after(run.before(node, entry)).get(index)
-        source_term = log_after(run.before(source, sent[0])).get(index)
+        own = replay_log(run.events_before(node, entry)).get(index)
+        source_term = replay_log(run.events_before(source, sent[0])).get(index)
         if None not in {own, source_term} and own != source_term:
             return Diagnosis(
                 f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
                 f" entry before it is of term {source_term} on {source}"
                 f" and of term {own} on {node}",
                 (source,),
-                rule=COMPARE,
+                rule=RULE_REPORT_MISMATCH,
             )
-    return NOTHING
+    return NO_DIAGNOSIS
 
 
-def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Diagnosis:
+def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> Diagnosis:
     """Find the restart or snapshot after which a node's voter set disagreed with its own log.
 
-    Search the traces of ``nodes`` up to time ``at``. Return ``NOTHING`` if there is no such event.
+    Search the traces of ``nodes`` up to time ``at_ns``. Return ``NO_DIAGNOSIS`` if there is no such event.
     """
-    named = {
+    voters_by_entry = {
         (entry.index, entry.term): change.voters
         for trace in run.traces.values()
         for entry, change in pairwise(trace)
         if isinstance(entry, Appended) and isinstance(change, MembershipChanged)
     }
-    applied = {e.index: e.term for node in run.traces for e in run.events(node, Applied, 0, at)}
+    applied = {e.index: e.term for node in run.traces for e in run.events(node, Applied, 0, at_ns)}
     for node in nodes:
         voters: tuple[str, ...] = ()
-        trace = [event for event in run.traces.get(node, ()) if event.at <= at]
+        trace = [event for event in run.traces.get(node, ()) if event.at <= at_ns]
         for event, after in pairwise([*trace, None]):
             if isinstance(event, Booted | MembershipChanged):
                 voters = event.members if isinstance(event, Booted) else event.voters
             if not isinstance(event, Booted | SnapshotInstalled):
                 continue
-            log = log_after([*run.before(node, event), event])
+            log = replay_log([*run.events_before(node, event), event])
             log |= {index: applied[index] for index in applied.keys() & range(min(log))}
-            since = max((entry for entry in named if log.get(entry[0]) == entry[1]), default=None)
-            brought = after.voters if isinstance(after, MembershipChanged) else None
-            if since is not None and (brought or voters) != named[since]:
-                found = _voters_from(run, node, event, brought or voters, are_new=bool(brought))
-                right = f", but entry {since[0]} set the voters to {', '.join(named[since])}"
-                return found._replace(said=found.said + right, rule=VOTERS)
-    return NOTHING
+            since = max(
+                (entry for entry in voters_by_entry if log.get(entry[0]) == entry[1]), default=None
+            )
+            new_voters = after.voters if isinstance(after, MembershipChanged) else None
+            if since is not None and (new_voters or voters) != voters_by_entry[since]:
+                found = _explain_wrong_voters(
+                    run, node, event, new_voters or voters, are_new=bool(new_voters)
+                )
+                expected = (
+                    f", but entry {since[0]} set the voters to {', '.join(voters_by_entry[since])}"
+                )
+                return found._replace(
+                    description=found.description + expected, rule=RULE_VOTERS_FROM_LOG
+                )
+    return NO_DIAGNOSIS
 
 
-def _voters_from(
-    run: Traced,
+def _explain_wrong_voters(
+    run: ClusterTraces,
     node: str,
     event: Booted | SnapshotInstalled,
     voters: tuple[str, ...],
@@ -146,7 +154,7 @@ def _voters_from(
     ``are_new`` is true if the wrong voters came with the snapshot. The node that took the snapshot
     is then blamed.
     """
-    wrong, when = f"the voters {', '.join(voters)}", f"at {seconds(event.at)}"
+    wrong, when = f"the voters {', '.join(voters)}", f"at {format_seconds(event.at)}"
     if isinstance(event, Booted):
         index = event.snapshot_index
         how = f" from its snapshot of entry {index}" if index else ""
@@ -159,39 +167,41 @@ def _voters_from(
     source = _source_of(run, node, event)
     for taken in run.events(source, SnapshotTaken, 0, event.at):
         if taken.index == event.index:
-            said = f"{node} installed {snapshot}, which {source} took at {seconds(taken.at)}"
-            return Diagnosis(f"{said} with {wrong}", (source,), taken.at)
+            message = (
+                f"{node} installed {snapshot}, which {source} took at {format_seconds(taken.at)}"
+            )
+            return Diagnosis(f"{message} with {wrong}", (source,), taken.at)
     return Diagnosis(f"{node} installed {snapshot} {when} with {wrong}")
 
 
-def odd_snapshot(run: Traced, node: str, at: int) -> Diagnosis:
+def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     """Name the one node whose snapshot of a log prefix differs from those of the other nodes.
 
-    The prefix is the one of which ``node`` took a snapshot at time ``at``.
+    The prefix is the one of which ``node`` took a snapshot at time ``at_ns``.
     """
-    for own in run.events(node, SnapshotTaken, at, at)[:1]:
-        takers: dict[int, set[str]] = {}
+    for own in run.events(node, SnapshotTaken, at_ns, at_ns)[:1]:
+        nodes_by_digest: dict[int, set[str]] = {}
         for other in run.traces:
             for taken in run.events(other, SnapshotTaken, 0, FOREVER):
                 if taken.log_digest == own.log_digest:
-                    takers.setdefault(taken.image_digest, set()).add(other)
-        few, *many = sorted(takers.values(), key=len)
-        if len(few) == len(many) == 1 and len(many[0]) > 1:
-            said = (
-                f"{names(many[0])} agree on that snapshot; only the state of {names(few)} differs"
-            )
-            return Diagnosis(said, tuple(few))
-    return NOTHING
+                    nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
+        outliers, *others = sorted(nodes_by_digest.values(), key=len)
+        if len(outliers) == len(others) == 1 and len(others[0]) > 1:
+            message = f"{format_nodes(others[0])} agree on that snapshot; only the state of {format_nodes(outliers)} differs"
+            return Diagnosis(message, tuple(outliers))
+    return NO_DIAGNOSIS
 
 
-def _appended(run: Traced, node: str, index: int, term: int) -> list[Appended]:
+def _appends_of(run: ClusterTraces, node: str, index: int, term: int) -> list[Appended]:
     entries = run.events(node, Appended, 0, FOREVER)
     return [each for each in entries if (each.index, each.term) == (index, term)]
 
 
-def _source_of(run: Traced, node: str, event: NodeEvent) -> str:
+def _source_of(run: ClusterTraces, node: str, event: NodeEvent) -> str:
     """Return the sync source of ``node`` at ``event``; "" if it was leader or had no source."""
     if run.role(node, event.at) == "leader":
         return ""
-    chosen = [each.source for each in run.before(node, event) if isinstance(each, SourceChosen)]
+    chosen = [
+        each.source for each in run.events_before(node, event) if isinstance(each, SourceChosen)
+    ]
     return chosen[-1] if chosen else ""

@@ -20,10 +20,10 @@ _COUNTED: Final[Mapping[str, tuple[type[trace.TraceEvent], Callable[[Any], bool]
 }
 
 
-def exercised_in(traces: Mapping[str, Sequence[trace.NodeEvent]]) -> dict[str, int]:
+def count_exercised(traces: Mapping[str, Sequence[trace.NodeEvent]]) -> dict[str, int]:
     """Return how often the nodes with these traces did each thing, 0 included."""
     events = [event for recorded in traces.values() for event in recorded]
     return {
-        name: sum(counts(event) for event in events if type(event) is kind)
-        for name, (kind, counts) in _COUNTED.items()
+        name: sum(matches(event) for event in events if type(event) is kind)
+        for name, (kind, matches) in _COUNTED.items()
     }

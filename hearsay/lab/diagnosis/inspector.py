@@ -12,19 +12,19 @@ from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.judging.diagnosis import Diagnosis
 from hearsay.judging.inspector import Inspector
-from hearsay.judging.messages import Messages, nearest
+from hearsay.judging.messages import Messages, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt, by_operation, check_indexes, read_attempts
-from hearsay.lab.diagnosis.exercised import exercised_in
+from hearsay.lab.diagnosis.exercised import count_exercised
 from hearsay.lab.diagnosis.message_capture import capture
-from hearsay.lab.diagnosis.messages import Write, derived_messages
+from hearsay.lab.diagnosis.messages import WriteId, infer_messages
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
 from hearsay.lab.diagnosis.trace_files import read_traces
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
-from hearsay.lab.simulated.checks import checks_of_traces
-from hearsay.lab.simulated.run import read_plan, world_of
+from hearsay.lab.simulated.checks import trace_checks
+from hearsay.lab.simulated.run import read_plan, simulation_options_of
 from hearsay.runs.store import RunDirectory
 
-CAPTURED: Final = (
+CAPTURED_REMARK: Final = (
     "Messages sent within two seconds of a violation (or of a fault, if there is no violation)."
 )
 
@@ -32,32 +32,32 @@ CAPTURED: Final = (
 class RaftInspector(Inspector):
     """Judges and explains a live or simulated run of the built-in cluster."""
 
-    _captured: Mapping[int, Sequence[Attempt]] | None = None
+    _captured_attempts: Mapping[int, Sequence[Attempt]] | None = None
     """The requests of the clients, once ``messages`` has seen them in a repeated simulation."""
 
     def check(self, budget: Budget) -> Mapping[str, Verdict]:
-        world = world_of(self._run, self.record)
-        checks = checks_of_traces(self.events, self.traces(), world, budget)
+        simulation = simulation_options_of(self._run, self.record)
+        checks = trace_checks(self.events, self.traces(), simulation, budget)
         verdicts = {name: check() for name, check in checks.items()}
-        if world is None:
+        if simulation is None:
             live = {
                 "transfers": check_transfers(self.events, self.traces()),
-                "indexes": check_indexes(self._logged),
+                "indexes": check_indexes(self._logged_attempts),
             }
             verdicts |= {name: it for name, it in live.items() if it is not None}
         return verdicts
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
-        return self._diagnoser.of(anomaly)
+        return self._diagnoser.diagnose(anomaly)
 
     def warnings(self) -> Sequence[str]:
-        return self._read[1]
+        return self._traces_and_warnings[1]
 
     def exercised(self) -> Mapping[str, int]:
-        return exercised_in(self.traces())
+        return count_exercised(self.traces())
 
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
-        return self._read[0]
+        return self._traces_and_warnings[0]
 
     def messages(self, moments: Sequence[int]) -> Messages:
         """Repeat a simulated run to record its messages.
@@ -66,17 +66,19 @@ class RaftInspector(Inspector):
         different history (after a code change, say).
         """
         if self.record.is_simulated:
-            again, captured = capture(read_plan(self._run), moments)
-            if again.history() == self.history:
-                self._captured = by_operation(self.history, captured.attempts)
-                return nearest(captured.arrows(), moments, CAPTURED)
-        return derived_messages(self.traces(), self.history, self._writes, self._logged, moments)
+            rerun, captured = capture(read_plan(self._run), moments)
+            if rerun.history() == self.history:
+                self._captured_attempts = by_operation(self.history, captured.attempts)
+                return nearest_messages(captured.arrows(), moments, CAPTURED_REMARK)
+        return infer_messages(
+            self.traces(), self.history, self._writes, self._logged_attempts, moments
+        )
 
     def routes(self) -> Mapping[int, str]:
-        if self._captured is not None:
-            return routes_from_attempts(self._captured)
-        if self._logged:
-            return routes_from_attempts(self._logged, self.traces(), self._writes)
+        if self._captured_attempts is not None:
+            return routes_from_attempts(self._captured_attempts)
+        if self._logged_attempts:
+            return routes_from_attempts(self._logged_attempts, self.traces(), self._writes)
         return routes_from_traces(self.record.options, self.history, self.traces(), self._writes)
 
     @property
@@ -84,19 +86,19 @@ class RaftInspector(Inspector):
         return RunDirectory(self.directory)
 
     @cached_property
-    def _read(self) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
+    def _traces_and_warnings(self) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
         return read_traces(self._run, self.record)
 
     @cached_property
-    def _writes(self) -> dict[Write, int]:
+    def _writes(self) -> dict[WriteId, int]:
         return writes_of(self.history, self.record.options.workload)
 
     @cached_property
-    def _logged(self) -> Mapping[int, Sequence[Attempt]]:
+    def _logged_attempts(self) -> Mapping[int, Sequence[Attempt]]:
         attempts = read_attempts(self._run.clients, self.record.clock_origin_ns)
         return by_operation(self.history, attempts)
 
     @cached_property
     def _diagnoser(self) -> TraceDiagnoser:
-        attempts = self._captured or self._logged
+        attempts = self._captured_attempts or self._logged_attempts
         return TraceDiagnoser(self.history, self.traces(), self._writes, attempts)

@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any, Final
 
 from hearsay.judging.messages import CLIENTS, Arrow
-from hearsay.lab.cluster.client_log import Attempt, answer_of
-from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.lab.cluster.client_log import Attempt, describe_reply
+from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    BETWEEN_NODES,
-    FROM_CLIENTS,
+    CLIENT_REQUESTS,
+    PEER_MESSAGES,
     Message,
     PulledEntries,
     PullEntries,
@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
 
-AROUND_NS: Final = 2_000_000_000
+CAPTURE_WINDOW_NS: Final = 2_000_000_000
 """A message is recorded if sent within this time of a moment of interest, such as a violation."""
 
 _KIND_OF: Final[dict[type, str]] = {
@@ -42,10 +42,10 @@ _KIND_OF: Final[dict[type, str]] = {
 
 
 @dataclass(slots=True)
-class _Letter:
+class _SentMessage:
     message: Message
-    departed: int
-    arrived: int | None = None
+    sent_ns: int
+    arrived_ns: int | None = None
 
 
 @dataclass(slots=True)
@@ -54,32 +54,32 @@ class CapturedMessages:
 
     moments: Sequence[int]
     attempts: list[Attempt] = field(default_factory=list)
-    _letters: list[_Letter] = field(default_factory=list)
-    _under_way: dict[int, _Letter] = field(default_factory=dict)
-    _asked: dict[tuple[str, int], Attempt] = field(default_factory=dict)
+    _messages: list[_SentMessage] = field(default_factory=list)
+    _in_flight: dict[int, _SentMessage] = field(default_factory=dict)
+    _requests: dict[tuple[str, int], Attempt] = field(default_factory=dict)
 
-    def sent(self, message: Message, now: int) -> None:
+    def record_send(self, message: Message, now_ns: int) -> None:
         if type(message.body) in {PutEntries, ReadKeys}:
-            attempt = Attempt(client=message.source, node=message.target, departed=now)
+            attempt = Attempt(client=message.source, node=message.target, departed=now_ns)
             self.attempts.append(attempt)
-            self._asked[message.source, message.request] = attempt
-        if any(abs(now - moment) <= AROUND_NS for moment in self.moments):
-            letter = _Letter(message, now)
-            self._letters.append(letter)
-            # ``letter`` refers to the message, so Python cannot reuse its ``id()`` for another.
-            self._under_way[id(message)] = letter
+            self._requests[message.source, message.request] = attempt
+        if any(abs(now_ns - moment) <= CAPTURE_WINDOW_NS for moment in self.moments):
+            sent = _SentMessage(message, now_ns)
+            self._messages.append(sent)
+            # ``sent`` refers to the message, so Python cannot reuse its ``id()`` for another.
+            self._in_flight[id(message)] = sent
 
-    def arrived(self, message: Message, now: int) -> None:
-        attempt = self._asked.get((message.target, message.request))
+    def record_arrival(self, message: Message, now_ns: int) -> None:
+        attempt = self._requests.get((message.target, message.request))
         if attempt is not None and attempt.node == message.source and not attempt.answer:
-            attempt.answer = answer_of(message)
-            attempt.returned = now
-        letter = self._under_way.get(id(message))
-        if letter is not None and letter.arrived is None:
-            letter.arrived = now
+            attempt.answer = describe_reply(message)
+            attempt.returned = now_ns
+        sent = self._in_flight.get(id(message))
+        if sent is not None and sent.arrived_ns is None:
+            sent.arrived_ns = now_ns
 
     def arrows(self) -> list[Arrow]:
-        return [_arrow(letter) for letter in self._letters]
+        return [_arrow(sent) for sent in self._messages]
 
 
 class _CapturingNetwork(SimulatedNetwork):
@@ -96,43 +96,49 @@ class _CapturingNetwork(SimulatedNetwork):
         self._captured = captured
         super().__init__(
             *args,
-            to_node=lambda node: self._listening(to_node(node)),
-            to_clients=self._listening(to_clients),
+            to_node=lambda node: self._with_capture(to_node(node)),
+            to_clients=self._with_capture(to_clients),
             **options,
         )
 
     def send(self, message: Message) -> None:
-        self._captured.sent(message, self._scheduler.now)
+        self._captured.record_send(message, self._scheduler.now)
         super().send(message)
 
-    def _listening(self, deliver: Deliver) -> Deliver:
+    def _with_capture(self, deliver: Deliver) -> Deliver:
         def arrive(message: Message) -> None:
-            self._captured.arrived(message, self._scheduler.now)
+            self._captured.record_arrival(message, self._scheduler.now)
             deliver(message)
 
         return arrive
 
 
-def capture(plan: Plan, moments: Sequence[int]) -> tuple[Simulated, CapturedMessages]:
+def capture(plan: Plan, moments: Sequence[int]) -> tuple[SimulationResult, CapturedMessages]:
     """Simulate ``plan``, recording the messages sent near ``moments``; the run is unaffected."""
     captured = CapturedMessages(moments)
     network = partial(_CapturingNetwork, captured=captured)
     return simulate(plan, make_network=network), captured
 
 
-def _arrow(letter: _Letter) -> Arrow:
-    message = letter.message
+def _arrow(sent: _SentMessage) -> Arrow:
+    message = sent.message
     kind = _KIND_OF.get(type(message.body))
     if kind is None:
-        kind = "gossip" if type(message.body) in BETWEEN_NODES else "client"
-    asks = type(message.body) in FROM_CLIENTS
-    who = f"{message.source}: " if asks else f"to {message.target}: " if kind == "client" else ""
+        kind = "gossip" if type(message.body) in PEER_MESSAGES else "client"
+    is_request = type(message.body) in CLIENT_REQUESTS
+    prefix = (
+        f"{message.source}: "
+        if is_request
+        else f"to {message.target}: "
+        if kind == "client"
+        else ""
+    )
     term = f" (term {message.term})" if kind != "client" else ""
     return Arrow(
-        departed=letter.departed,
-        arrived=letter.arrived,
-        source=CLIENTS if asks else message.source,
-        target=message.target if asks or kind != "client" else CLIENTS,
+        departed=sent.sent_ns,
+        arrived=sent.arrived_ns,
+        source=CLIENTS if is_request else message.source,
+        target=message.target if is_request or kind != "client" else CLIENTS,
         kind=kind,
-        text=f"{who}{body(message.body)}{term}",
+        text=f"{prefix}{body(message.body)}{term}",
     )

@@ -17,32 +17,32 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     RoleChanged,
     SourceChosen,
-    VoteTold,
+    VoteSent,
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.judging.messages import CLIENTS, Arrow, Messages, nearest
+from hearsay.judging.messages import CLIENTS, Arrow, Messages, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt
 
-Write: TypeAlias = tuple[str, int]
+WriteId: TypeAlias = tuple[str, int]
 """The ID of a write: its client and sequence number. Nodes use it to detect retries."""
 
 
-_DERIVED: Final = (
+_INFERRED_REMARK: Final = (
     "Nodes do not record messages, so the arrows are inferred from the nodes' traces. Each runs "
     "from the earliest possible time of sending until the message had an effect."
 )
 
-_MET: Final = (
+_CLIENT_LOG_REMARK: Final = (
     " Clients recorded their requests and replies. If a node did not record when it handled a "
     "request, the diagram assumes the middle of the round trip."
 )
 
 
-def derive_messages(
+def infer_arrows(
     traces: Mapping[str, Sequence[NodeEvent]],
     history: History,
-    writes: Mapping[Write, int],
+    writes: Mapping[WriteId, int],
     attempts: Mapping[int, Sequence[Attempt]],
 ) -> Iterator[Arrow]:
     """Yield the messages that can be inferred from the traces, and those that clients recorded.
@@ -56,89 +56,89 @@ def derive_messages(
 
     Cost: O(n log n) in events.
     """
-    cluster = _Recorded(traces)
+    cluster = _TraceIndex(traces)
     for node in sorted(traces):
-        yield from _votes(node, traces[node], cluster)
-        yield from _entries(node, traces[node], cluster)
-        yield from _commits(node, traces[node], cluster)
+        yield from _vote_arrows(node, traces[node], cluster)
+        yield from _entry_arrows(node, traces[node], cluster)
+        yield from _commit_arrows(node, traces[node], cluster)
         if not attempts:
-            yield from _answers(node, traces[node], cluster, history, writes)
-    yield from _exchanges(attempts, _acknowledged(traces, cluster, writes))
+            yield from _answer_arrows(node, traces[node], cluster, history, writes)
+    yield from _client_arrows(attempts, _ack_times(traces, cluster, writes))
 
 
-def derived_messages(
+def infer_messages(
     traces: Mapping[str, Sequence[NodeEvent]],
     history: History,
-    writes: Mapping[Write, int],
+    writes: Mapping[WriteId, int],
     attempts: Mapping[int, Sequence[Attempt]],
     moments: Sequence[int],
 ) -> Messages:
     """Infer messages from the traces; if too many, keep those nearest to the times ``moments``."""
-    remark = _DERIVED if traces else ""
+    remark = _INFERRED_REMARK if traces else ""
     if attempts:
-        remark += _MET
-    return nearest(derive_messages(traces, history, writes, attempts), moments, remark)
+        remark += _CLIENT_LOG_REMARK
+    return nearest_messages(infer_arrows(traces, history, writes, attempts), moments, remark)
 
 
-class _Recorded:
+class _TraceIndex:
     """An index of when nodes campaigned, won elections, and appended and committed entries.
 
     Attributes:
-        candidacies: The time at which a node became a candidate, by node and term.
-        victories: The time at which a node became leader, by node and term.
+        campaigned_at: The time at which a node became a candidate, by node and term.
+        elected_at: The time at which a node became leader, by node and term.
         appended: The time at which a node appended an entry: by node, then by index and term.
     """
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
-        self.candidacies: dict[tuple[str, int], int] = {}
-        self.victories: dict[tuple[str, int], int] = {}
+        self.campaigned_at: dict[tuple[str, int], int] = {}
+        self.elected_at: dict[tuple[str, int], int] = {}
         self.appended: dict[str, dict[tuple[int, int], int]] = {}
-        self._decided: list[tuple[int, int, str]] = []
+        self._leader_commits: list[tuple[int, int, str]] = []
         for node in sorted(traces):
             entries = self.appended.setdefault(node, {})
             for event in traces[node]:
                 match event:
                     case RoleChanged(role="candidate", term=term):
-                        self.candidacies.setdefault((node, term), event.at)
+                        self.campaigned_at.setdefault((node, term), event.at)
                     case RoleChanged(role="leader", term=term):
-                        self.victories.setdefault((node, term), event.at)
+                        self.elected_at.setdefault((node, term), event.at)
                     case Appended(index=index, term=term):
                         entries[index, term] = event.at
                     case Committed(index=index, leader_term=int()):
-                        self._decided.append((index, event.at, node))
+                        self._leader_commits.append((index, event.at, node))
                     case _:
                         pass
-        self._decided.sort()
-        self._indices = [index for index, _, _ in self._decided]
+        self._leader_commits.sort()
+        self._indices = [index for index, _, _ in self._leader_commits]
 
-    def decision(self, index: int) -> tuple[int, str] | None:
+    def first_commit(self, index: int) -> tuple[int, str] | None:
         """Return when, and by which leader, the commit index was first set to exactly ``index``."""
-        place = bisect_right(self._indices, index) - 1
-        if place < 0 or self._indices[place] != index:
+        position = bisect_right(self._indices, index) - 1
+        if position < 0 or self._indices[position] != index:
             return None
         first = bisect_left(self._indices, index)
-        return self._decided[first][1:]
+        return self._leader_commits[first][1:]
 
 
-def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+def _vote_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) -> Iterator[Arrow]:
     for event in events:
-        if not isinstance(event, VoteTold) or event.candidate == node:
+        if not isinstance(event, VoteSent) or event.candidate == node:
             continue
-        who = event.candidate, event.term
-        asked = cluster.candidacies.get(who)
-        if asked is not None and asked <= event.at:
+        candidacy = event.candidate, event.term
+        requested_ns = cluster.campaigned_at.get(candidacy)
+        if requested_ns is not None and requested_ns <= event.at:
             yield Arrow(
-                departed=asked,
+                departed=requested_ns,
                 arrived=event.at,
                 source=event.candidate,
                 target=node,
                 kind="vote",
                 text=f"asks for a vote in term {event.term}",
             )
-        won = cluster.victories.get(who)
+        elected_ns = cluster.elected_at.get(candidacy)
         yield Arrow(
             departed=event.at,
-            arrived=won if won is not None and won >= event.at else None,
+            arrived=elected_ns if elected_ns is not None and elected_ns >= event.at else None,
             source=node,
             target=event.candidate,
             kind="vote",
@@ -146,23 +146,23 @@ def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterat
         )
 
 
-def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+def _entry_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) -> Iterator[Arrow]:
     """Yield a diagram arrow from the sync source to ``node`` for each batch of entries it pulled.
 
     Traces do not say when a batch was sent. The arrow starts at the later of two times: when the
     source appended the batch's last entry, and when ``node`` chose that source.
     """
     source: str | None = None
-    asked = 0
-    leads = False
+    requested_ns = 0
+    is_leader = False
     batch: list[Appended] = []
 
     def arrows() -> Iterator[Arrow]:
-        if not batch or source is None or leads:
+        if not batch or source is None or is_leader:
             return
         last = batch[-1]
-        had = cluster.appended.get(source, {}).get((last.index, last.term))
-        if had is None or had > last.at:
+        appended_ns = cluster.appended.get(source, {}).get((last.index, last.term))
+        if appended_ns is None or appended_ns > last.at:
             return
         what = (
             f"entry {last.index}"
@@ -170,7 +170,7 @@ def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
             else f"entries {batch[0].index} to {last.index}"
         )
         yield Arrow(
-            departed=max(had, asked),
+            departed=max(appended_ns, requested_ns),
             arrived=last.at,
             source=source,
             target=node,
@@ -185,38 +185,38 @@ def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
         match event:
             case Appended():
                 batch.append(event)
-            case SourceChosen(source=source, at=asked):
+            case SourceChosen(source=source, at=requested_ns):
                 pass
             case RoleChanged(role=role):
-                leads = role == "leader"
+                is_leader = role == "leader"
             case _:
                 pass
     yield from arrows()
 
 
-def _commits(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
+def _commit_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) -> Iterator[Arrow]:
     for event in events:
         if not isinstance(event, Committed) or event.leader_term is not None:
             continue
-        decided = cluster.decision(event.index)
-        if decided is None or decided[0] > event.at or decided[1] == node:
+        commit = cluster.first_commit(event.index)
+        if commit is None or commit[0] > event.at or commit[1] == node:
             continue
         yield Arrow(
-            departed=decided[0],
+            departed=commit[0],
             arrived=event.at,
-            source=decided[1],
+            source=commit[1],
             target=node,
             kind="commit",
             text=f"entries up to {event.index} are committed",
         )
 
 
-def _answers(
+def _answer_arrows(
     node: str,
     events: Sequence[NodeEvent],
-    cluster: _Recorded,
+    cluster: _TraceIndex,
     history: History,
-    writes: Mapping[Write, int],
+    writes: Mapping[WriteId, int],
 ) -> Iterator[Arrow]:
     for event in events:
         if not isinstance(event, Answered):
@@ -247,8 +247,8 @@ def _answers(
         )
 
 
-def _acknowledged(
-    traces: Mapping[str, Sequence[NodeEvent]], cluster: _Recorded, writes: Mapping[Write, int]
+def _ack_times(
+    traces: Mapping[str, Sequence[NodeEvent]], cluster: _TraceIndex, writes: Mapping[WriteId, int]
 ) -> dict[tuple[int, str], tuple[int, int]]:
     """Map ``(op index of a write, node)`` to when the node appended the write and answered it."""
     found: dict[tuple[int, str], tuple[int, int]] = {}
@@ -262,7 +262,7 @@ def _acknowledged(
     return found
 
 
-def _exchanges(
+def _client_arrows(
     attempts: Mapping[int, Sequence[Attempt]],
     acknowledged: Mapping[tuple[int, str], tuple[int, int]],
 ) -> Iterator[Arrow]:
@@ -274,20 +274,22 @@ def _exchanges(
         for attempt in attempts[op]:
             sent, returned = attempt.departed, attempt.returned
             middle = None if returned is None else (sent + returned) // 2
-            came, left = acknowledged.get((op, attempt.node), (middle, middle))
-            if returned is None or not (came and left and sent <= came <= left <= returned):
-                came = left = middle
+            received_ns, replied_ns = acknowledged.get((op, attempt.node), (middle, middle))
+            if returned is None or not (
+                received_ns and replied_ns and sent <= received_ns <= replied_ns <= returned
+            ):
+                received_ns = replied_ns = middle
             yield Arrow(
                 departed=sent,
-                arrived=came,
+                arrived=received_ns,
                 source=CLIENTS,
                 target=attempt.node,
                 kind="client",
                 text=f"operation {op} of {attempt.client}",
             )
-            if returned is not None and left is not None:
+            if returned is not None and replied_ns is not None:
                 yield Arrow(
-                    departed=left,
+                    departed=replied_ns,
                     arrived=returned,
                     source=attempt.node,
                     target=CLIENTS,

@@ -9,20 +9,20 @@ from hearsay.histories.cluster.trace import Answered, NodeEvent
 from hearsay.histories.history import History
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.cluster.requests import request_of
-from hearsay.lab.diagnosis.messages import Write
+from hearsay.lab.diagnosis.messages import WriteId
 from hearsay.runs.options import RunOptions
-from hearsay.runs.workload_file import clients_of
+from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute
 from hearsay.workloads.client_options import Contact
 
 
-def writes_of(history: History, workload: str) -> dict[Write, int]:
+def writes_of(history: History, workload: str) -> dict[WriteId, int]:
     """Map each write request, as (client, sequence number), to the index of its operation.
 
     Clients number their writes from 1; reads get no number.
     """
     counts: dict[str, int] = {}
-    writes: dict[Write, int] = {}
+    writes: dict[WriteId, int] = {}
     for op in history.ops:
         if isinstance(request_of(op.call, workload), Execute):
             client = f"p{op.process}"
@@ -35,7 +35,7 @@ def routes_from_traces(
     options: RunOptions,
     history: History,
     traces: Mapping[str, Sequence[NodeEvent]],
-    writes: Mapping[Write, int],
+    writes: Mapping[WriteId, int],
 ) -> dict[int, str]:
     """Map operation indices to a text that says which nodes handled them, according to traces.
 
@@ -43,10 +43,10 @@ def routes_from_traces(
     client is pinned to a node that it asks first, every operation's text also names that node.
     """
     routes: dict[int, str] = {}
-    if clients_of(options).clients is Contact.PINNED:
+    if client_options_of(options).clients is Contact.PINNED:
         for op in history.ops:
             routes[op.index] = f"asks n{op.process % options.concurrency % options.nodes} first"
-    for index, entry in _entries(traces, writes).items():
+    for index, entry in _describe_acks(traces, writes).items():
         routes[index] = "; ".join(filter(None, (routes.get(index), entry)))
     return routes
 
@@ -54,22 +54,22 @@ def routes_from_traces(
 def routes_from_attempts(
     attempts: Mapping[int, Sequence[Attempt]],
     traces: Mapping[str, Sequence[NodeEvent]] = MappingProxyType({}),
-    writes: Mapping[Write, int] = MappingProxyType({}),
+    writes: Mapping[WriteId, int] = MappingProxyType({}),
 ) -> dict[int, str]:
     """Map operation indices to a text that lists each node asked and its answer.
 
     For an acknowledged write, the text also names the log entry, if ``traces`` show it.
     """
-    entries = _entries(traces, writes)
+    entries = _describe_acks(traces, writes)
     routes: dict[int, str] = {}
-    for index, made in attempts.items():
-        hops = (f"{each.node} {each.answer or 'gives no answer'}" for each in made)
+    for index, op_attempts in attempts.items():
+        hops = (f"{each.node} {each.answer or 'gives no answer'}" for each in op_attempts)
         routes[index] = "; ".join(filter(None, (" → ".join(hops), entries.get(index))))
     return routes
 
 
-def _entries(
-    traces: Mapping[str, Sequence[NodeEvent]], writes: Mapping[Write, int]
+def _describe_acks(
+    traces: Mapping[str, Sequence[NodeEvent]], writes: Mapping[WriteId, int]
 ) -> dict[int, str]:
     """Map each acknowledged write's op index to a text like "acknowledged by n0 as entry 5 ..."."""
     entries: dict[int, str] = {}

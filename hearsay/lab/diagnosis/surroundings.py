@@ -18,23 +18,37 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.quantities import seconds
-from hearsay.judging.diagnosis import NOTHING, Diagnosis, with_faults
-from hearsay.judging.fault_context import died_restarting, hits, latest_hit, shifted_by
+from hearsay.histories.quantities import format_seconds
+from hearsay.judging.diagnosis import NO_DIAGNOSIS, Diagnosis, with_faults
+from hearsay.judging.fault_context import (
+    clock_shifted_nodes,
+    describe_latest_fault,
+    describe_restart_crash,
+    faults_on_node,
+)
 from hearsay.lab.diagnosis import stalls
-from hearsay.lab.diagnosis.blame import odd_snapshot, wrong_commit, wrong_entry, wrong_voters
-from hearsay.lab.diagnosis.traced import Traced
+from hearsay.lab.diagnosis.blame import (
+    diagnose_commit,
+    diagnose_entry,
+    diagnose_snapshot,
+    diagnose_voters,
+)
+from hearsay.lab.diagnosis.traced import ClusterTraces
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
-STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
-UP_TO_DATE: Final = "a node may vote only for a candidate whose log is at least as new as its own"
-NEWER_ONLY: Final = "only a follower may drop entries, and only if its source's last term is later"
-REPLACE: Final = (
+RULE_STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
+RULE_UP_TO_DATE: Final = (
+    "a node may vote only for a candidate whose log is at least as new as its own"
+)
+RULE_TRUNCATE_FOR_NEWER: Final = (
+    "only a follower may drop entries, and only if its source's last term is later"
+)
+RULE_SNAPSHOT_REPLACES_LOG: Final = (
     "a node that installs a snapshot must drop its log if the log lacks the snapshot's last entry"
 )
 
 
-class Surroundings:
+class NodeDiagnoser:
     """The faults and the nodes' traces of a run, which can be queried for any moment.
 
     Args:
@@ -47,199 +61,233 @@ class Surroundings:
     ) -> None:
         self._faults = faults
         self._traces = traces
-        self._run = Traced(traces)
-        self._life = self._run.life
-        self.shifted = shifted_by(faults)
+        self._run = ClusterTraces(traces)
+        self._timeline = self._run.timeline
+        self.skewed_nodes = clock_shifted_nodes(faults)
 
-    def leader(self, at: int) -> Leadership | None:
-        """Return the leadership with the highest term that had certainly begun by time ``at``."""
-        led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
-        begun = [led for led in led_by_then if led.node not in self.shifted]
-        return max(begun, key=lambda led: led.term, default=None)
+    def leader(self, at_ns: int) -> Leadership | None:
+        """Return the leadership with the highest term that had certainly begun by time ``at_ns``."""
+        led_by_then = (
+            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
+        )
+        begun = [
+            leadership for leadership in led_by_then if leadership.node not in self.skewed_nodes
+        ]
+        return max(begun, key=lambda leadership: leadership.term, default=None)
 
     def explain(self, anomaly: Anomaly) -> Diagnosis:
         """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
         if anomaly.at is None or not anomaly.nodes:
-            return NOTHING
-        at = anomaly.at
+            return NO_DIAGNOSIS
+        at_ns = anomaly.at
         if anomaly.kind == "never settles":
-            found = self._unsettled(anomaly, at)
+            found = self._diagnose_unsettled(anomaly, at_ns)
         else:
-            found = NOTHING if self.shifted else self._cause(anomaly, anomaly.nodes[-1], at)
-        return with_faults(found, self._faults, anomaly.nodes, at)
-
-    def _unsettled(self, anomaly: Anomaly, at: int) -> Diagnosis:
-        """Explain why a cluster had not settled by time ``at``: nobody leads, or nodes lag."""
-        # Ignore later leaders: live nodes still hand over their leadership when they shut down.
-        led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
-        last = max(led_by_then, key=lambda led: led.term, default=None)
-        if not any(self._traces.values()) or (last is not None and last.node in self.shifted):
-            return NOTHING
-        healed = anomaly.since or 0
-        # Check the role: ``last.until_at`` may only be the time of the trace's last event.
-        if last is not None and self._run.role(last.node, at) == "leader":
-            if self.shifted or any(self._has_stopped(node, at) for node in anomaly.nodes):
-                return NOTHING
-            return stalls.left_behind(self._run, anomaly.nodes, last.node, healed, at)
-        said, gone = "no node has ever led", 0
-        if last is not None:
-            crashes = hits(self._faults, Effect.ENDS_PROCESS, last.node, last.until_at, at)
-            was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
-            gone = crashes[0].began if was_killed else last.until_at
-            said = (
-                f"nobody has led after {last.node}, which last acted as leader at {seconds(gone)}"
+            found = (
+                NO_DIAGNOSIS
+                if self.skewed_nodes
+                else self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
             )
+        return with_faults(found, self._faults, anomaly.nodes, at_ns)
+
+    def _diagnose_unsettled(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
+        """Explain why a cluster had not settled by time ``at_ns``: nobody leads, or nodes lag."""
+        # Ignore later leaders: live nodes still hand over their leadership when they shut down.
+        led_by_then = (
+            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
+        )
+        last = max(led_by_then, key=lambda leadership: leadership.term, default=None)
+        if not any(self._traces.values()) or (last is not None and last.node in self.skewed_nodes):
+            return NO_DIAGNOSIS
+        healed_ns = anomaly.since or 0
+        # Check the role: ``last.until_ns`` may only be the time of the trace's last event.
+        if last is not None and self._run.role(last.node, at_ns) == "leader":
+            if self.skewed_nodes or any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
+                return NO_DIAGNOSIS
+            return stalls.diagnose_lag(self._run, anomaly.nodes, last.node, healed_ns, at_ns)
+        message, lost_ns = "no node has ever led", 0
+        if last is not None:
+            crashes = faults_on_node(
+                self._faults, Effect.ENDS_PROCESS, last.node, last.until_ns, at_ns
+            )
+            was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
+            lost_ns = crashes[0].began if was_killed else last.until_ns
+            message = f"nobody has led after {last.node}, which last acted as leader at {format_seconds(lost_ns)}"
             if was_killed:
-                said = f"a fault stopped {last.node}, the last leader, at {seconds(gone)}"
-        if stalls.is_recent(gone, healed, at):
-            return Diagnosis(said)
-        found = stalls.leaderless(self._run, anomaly.nodes, max(gone, healed), at, self.shifted)
-        return found._replace(said="; ".join(filter(None, (said, found.said))))
+                message = (
+                    f"a fault stopped {last.node}, the last leader, at {format_seconds(lost_ns)}"
+                )
+        if stalls.is_recent(lost_ns, healed_ns, at_ns):
+            return Diagnosis(message)
+        found = stalls.diagnose_no_leader(
+            self._run, anomaly.nodes, max(lost_ns, healed_ns), at_ns, self.skewed_nodes
+        )
+        return found._replace(description="; ".join(filter(None, (message, found.description))))
 
-    def _has_stopped(self, node: str, at: int) -> bool:
-        """Return whether ``node`` had stopped by ``at``, and not started again."""
-        booted = max((boot.at for boot in self._run.events(node, Booted, 0, at)), default=0)
-        return bool(self._run.events(node, Stopped, booted, at))
+    def _has_stopped(self, node: str, at_ns: int) -> bool:
+        """Return whether ``node`` had stopped by ``at_ns``, and not started again."""
+        booted = max((boot.at for boot in self._run.events(node, Booted, 0, at_ns)), default=0)
+        return bool(self._run.events(node, Stopped, booted, at_ns))
 
-    def _cause(self, anomaly: Anomaly, node: str, at: int) -> Diagnosis:
-        run, found = self._run, NOTHING
+    def _diagnose_by_kind(self, anomaly: Anomaly, node: str, at_ns: int) -> Diagnosis:
+        run, found = self._run, NO_DIAGNOSIS
         match anomaly.kind:
             case "terms never go back" | "recovery":
-                found = Diagnosis(self._restart(node, at))
+                found = Diagnosis(self._describe_restart(node, at_ns))
             case "no leader":
-                found = stalls.leaderless(run, anomaly.nodes, anomaly.since or 0, at, ())
+                found = stalls.diagnose_no_leader(run, anomaly.nodes, anomaly.since or 0, at_ns, ())
             case "one vote a term":
-                term = value_at(self._life.terms.get(node, ()), at, 0)
-                leaders = sorted({led.node for led in self._life.leaderships if led.term == term})
+                term = value_at(self._timeline.terms.get(node, ()), at_ns, 0)
+                leaders = sorted(
+                    {
+                        leadership.node
+                        for leadership in self._timeline.leaderships
+                        if leadership.term == term
+                    }
+                )
                 if len(leaders) > 1:
                     both = " and ".join(leaders)
                     found = Diagnosis(f"as a result, {both} both became leader of that term")
             case "commit rule":
-                found = wrong_commit(run, node, at)
+                found = diagnose_commit(run, node, at_ns)
             case "entries come from leaders" | "log matching":
-                unelected = (self._unelected(each, at) for each in anomaly.nodes)
-                found = next((each for each in unelected if each.said), NOTHING)
-                found = found if found.said else wrong_entry(run, node, at)
+                unelected = (self._diagnose_missed_step_down(each, at_ns) for each in anomaly.nodes)
+                found = next((each for each in unelected if each.description), NO_DIAGNOSIS)
+                found = found if found.description else diagnose_entry(run, node, at_ns)
             case "one membership change at a time":
-                found = wrong_voters(run, anomaly.nodes, at)
+                found = diagnose_voters(run, anomaly.nodes, at_ns)
             case "a snapshot equals the replayed log" if len(anomaly.nodes) > 1:
-                found = odd_snapshot(run, node, at)
+                found = diagnose_snapshot(run, node, at_ns)
             case "leader completeness" | "acknowledged entries are kept":
-                found = self._careless_votes(node, at)
+                found = self._diagnose_wrong_votes(node, at_ns)
             case "unexpected death":
-                found = self._cause_of_death(node, at)
+                found = self._cause_of_death(node, at_ns)
             case "a node falls behind" | "nothing is committed":
-                found = self._held_up(anomaly, at)
+                found = self._diagnose_stall(anomaly, at_ns)
             case _:
                 pass
         return found
 
-    def _held_up(self, anomaly: Anomaly, at: int) -> Diagnosis:
+    def _diagnose_stall(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
         """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
         since = anomaly.since or 0
-        leader = self.leader(at)
-        if leader and not any(f.began <= at and since < f.ended for f in self._faults):
-            found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
+        leader = self.leader(at_ns)
+        if leader and not any(f.began <= at_ns and since < f.ended for f in self._faults):
+            found = stalls.diagnose_lag(self._run, tuple(self._traces), leader.node, since, at_ns)
             if found.rule:
                 return found
         if anomaly.kind == "nothing is committed":
-            return NOTHING
-        sources = ((each, self._run.source(each, at)) for each in anomaly.nodes)
+            return NO_DIAGNOSIS
+        sources = ((each, self._run.source(each, at_ns)) for each in anomaly.nodes)
         pulled = "; ".join(f"{n} pulled entries from {s}" for n, s in sources if s)
-        found = stalls.circle(self._run, anomaly.nodes[-1], since, at)
-        return found if found.said else Diagnosis(pulled)
+        found = stalls.diagnose_source_cycle(self._run, anomaly.nodes[-1], since, at_ns)
+        return found if found.description else Diagnosis(pulled)
 
-    def _restart(self, node: str, at: int) -> str:
-        """Describe the faults that led up to a restart of ``node`` at time ``at``; "" if none."""
-        if not self._run.events(node, Booted, at, at):
+    def _describe_restart(self, node: str, at_ns: int) -> str:
+        """Describe the faults that led up to a restart of ``node`` at time ``at_ns``; "" if none."""
+        if not self._run.events(node, Booted, at_ns, at_ns):
             return ""
-        lost = latest_hit(self._faults, Effect.FORGETS, node, at)
-        if lost and not self._run.last_entry(node, at)[0]:
+        lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
+        if lost and not self._run.last_entry(node, at_ns)[0]:
             return (
                 f"a fault destroyed data of {node} ({lost}); a correct node notices that,"
                 " and neither votes nor counts toward a majority until it has caught up"
             )
-        since = max((b.at for b in self._life.boots if b.node == node and b.at < at), default=0)
+        since = max(
+            (b.at for b in self._timeline.boots if b.node == node and b.at < at_ns), default=0
+        )
         descriptions = [
             f"{node} kept reporting its writes as durable during {fault.kind}"
-            f" ({seconds(fault.began)} to {seconds(fault.ended)})"
-            for fault in hits(self._faults, Effect.HINDERS_DISK, node, since, at)
+            f" ({format_seconds(fault.began)} to {format_seconds(fault.ended)})"
+            for fault in faults_on_node(self._faults, Effect.DEGRADES_DISK, node, since, at_ns)
             if fault.kind in {"disk:read-only", "disk:fail-sync"}
-            and self._run.events(node, Persisted, fault.began, min(fault.ended, at) - 1)
+            and self._run.events(node, Persisted, fault.began, min(fault.ended, at_ns) - 1)
         ][:1]
-        ends = hits(self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at)
+        ends = faults_on_node(
+            self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at_ns
+        )
         if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
-            last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
-            when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
+            last = max(
+                (e.at for e in self._timeline.ends if e.node == node and e.at <= at_ns), default=0
+            )
+            when = f"{ends[-1].kind}, after {format_seconds(max(last, ends[-1].began))}"
             descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
         elif ends:
-            stop = latest_hit(self._faults, Effect.ENDS_PROCESS, node, at)
+            stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
             descriptions.append(f"a fault had stopped {node} ({stop})")
         return "; ".join(descriptions)
 
-    def _unelected(self, node: str, at: int) -> Diagnosis:
+    def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
-        won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
-        term = value_at(self._life.terms.get(node, ()), at, 0)
-        if not won or won[-1].term >= term or self._run.role(node, at) != "leader":
-            return NOTHING
+        won = [
+            leadership
+            for leadership in self._timeline.leaderships
+            if leadership.node == node and leadership.since_ns <= at_ns
+        ]
+        term = value_at(self._timeline.terms.get(node, ()), at_ns, 0)
+        if not won or won[-1].term >= term or self._run.role(node, at_ns) != "leader":
+            return NO_DIAGNOSIS
         return Diagnosis(
             f"{node} kept leading in term {term}, although it was elected for term {won[-1].term}:"
-            f" it did not step down when it saw a later term at {seconds(won[-1].until_at)}",
+            f" it did not step down when it saw a later term at {format_seconds(won[-1].until_ns)}",
             (node,),
-            won[-1].until_at,
-            STEP_DOWN,
+            won[-1].until_ns,
+            RULE_STEP_DOWN,
         )
 
-    def _careless_votes(self, leader: str, at: int) -> Diagnosis:
+    def _diagnose_wrong_votes(self, leader: str, at_ns: int) -> Diagnosis:
         """Say which nodes voted for ``leader`` although their own logs were newer."""
-        term = value_at(self._life.terms.get(leader, ()), at, 0)
-        end, last_term = self._run.last_entry(leader, at - 1)
-        careless = {}
+        term = value_at(self._timeline.terms.get(leader, ()), at_ns, 0)
+        end, last_term = self._run.last_entry(leader, at_ns - 1)
+        wrong_votes = {}
         times = []
         for node in sorted(self._traces):
-            for event in self._run.events(node, Voted, 0, at):
+            for event in self._run.events(node, Voted, 0, at_ns):
                 own_end, own_last = self._run.last_entry(node, event.at)
                 is_for_leader = (event.term, event.candidate) == (term, leader)
                 if is_for_leader and (own_last, own_end) > (last_term, end):
-                    careless[node] = f"{node} (last entry {own_end} of term {own_last})"
+                    wrong_votes[node] = f"{node} (last entry {own_end} of term {own_last})"
                     times.append(event.at)
-        if not careless:
-            return NOTHING
+        if not wrong_votes:
+            return NO_DIAGNOSIS
         return Diagnosis(
             f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
-            f" newer logs voted for it: {', '.join(careless.values())}",
-            tuple(careless),
+            f" newer logs voted for it: {', '.join(wrong_votes.values())}",
+            tuple(wrong_votes),
             min(times),
-            UP_TO_DATE,
+            RULE_UP_TO_DATE,
         )
 
-    def _cause_of_death(self, node: str, at: int) -> Diagnosis:
+    def _cause_of_death(self, node: str, at_ns: int) -> Diagnosis:
         run = self._run
-        booted = max((b.at for b in self._life.boots if b.node == node and b.at <= at), default=0)
-        if said := died_restarting(self._faults, node, booted, at):
-            return Diagnosis(said)
-        source = run.source(node, at)
-        violation = next((stop.violation for stop in run.events(node, Stopped, booted, at)), None)
+        booted = max(
+            (b.at for b in self._timeline.boots if b.node == node and b.at <= at_ns), default=0
+        )
+        if message := describe_restart_crash(self._faults, node, booted, at_ns):
+            return Diagnosis(message)
+        source = run.source(node, at_ns)
+        violation = next(
+            (stop.violation for stop in run.events(node, Stopped, booted, at_ns)), None
+        )
         # The explanations below apply only if an assertion about the log stopped the node.
         if not source or violation is None:
-            return NOTHING
-        index, term = run.last_entry(node, at)
-        for snapshot in run.events(node, SnapshotInstalled, booted, at):
-            if run.events(node, Persisted, snapshot.at + 1, at) and term < snapshot.term:
-                said = (
+            return NO_DIAGNOSIS
+        index, term = run.last_entry(node, at_ns)
+        for snapshot in run.events(node, SnapshotInstalled, booted, at_ns):
+            if run.events(node, Persisted, snapshot.at + 1, at_ns) and term < snapshot.term:
+                message = (
                     f"{node} installed a snapshot up to entry {snapshot.index} of term"
-                    f" {snapshot.term} at {seconds(snapshot.at)}, but kept its own log, which ends"
+                    f" {snapshot.term} at {format_seconds(snapshot.at)}, but kept its own log, which ends"
                     f" with entry {index} of term {term}"
                 )
-                return Diagnosis(said, (node,), snapshot.at, REPLACE)
-        their_index, their_term = run.last_entry(source, at)
-        role = run.role(node, at).replace("_", "-")
+                return Diagnosis(message, (node,), snapshot.at, RULE_SNAPSHOT_REPLACES_LOG)
+        their_index, their_term = run.last_entry(source, at_ns)
+        role = run.role(node, at_ns).replace("_", "-")
         who = node if role in {"follower", ""} else f"{node}, a {role},"
-        said = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
-        if lost := latest_hit(self._faults, Effect.FORGETS, source, at):
-            said += f"; {source} had lost its disk ({lost})"
+        message = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
+        if lost := describe_latest_fault(self._faults, Effect.LOSES_DATA, source, at_ns):
+            message += f"; {source} had lost its disk ({lost})"
         if violation == "commit-beyond-log":
-            return Diagnosis(said, rule=rule_broken_by("commit point within the log"))
+            return Diagnosis(message, rule=rule_broken_by("commit point within the log"))
         is_needless = violation == "truncate-committed" and their_term <= term
-        return Diagnosis(said, rule=NEWER_ONLY if is_needless else "")
+        return Diagnosis(message, rule=RULE_TRUNCATE_FOR_NEWER if is_needless else "")

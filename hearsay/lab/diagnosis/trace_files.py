@@ -10,7 +10,7 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.journal import read_trace
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.trace_digests import broken_seals
+from hearsay.runs.trace_digests import modified_traces
 
 
 def read_traces(
@@ -27,7 +27,7 @@ def read_traces(
     traces: dict[str, Sequence[NodeEvent]] = {}
     warnings: list[str] = []
     nodes = [f"n{number}" for number in range(record.options.nodes)]
-    changed = frozenset(broken_seals(run, nodes))
+    changed = frozenset(modified_traces(run, nodes))
     for node in nodes:
         if node in changed:
             warnings.append(

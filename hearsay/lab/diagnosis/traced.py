@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeVar
 
-from hearsay.checker.raft.life import Point, cluster_life, value_at
+from hearsay.checker.raft.life import Point, cluster_timeline, value_at
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
@@ -19,40 +19,40 @@ T = TypeVar("T")
 E = TypeVar("E", bound=NodeEvent)
 
 
-class Traced:
+class ClusterTraces:
     """All nodes' traces on one clock; ``self.life`` has their roles, terms and logs over time."""
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
         self.traces = traces
-        self.life = cluster_life(traces, points_max=None)
+        self.timeline = cluster_timeline(traces, points_max=None)
 
-    def events(self, node: str, kind: type[E], since: int, until: int) -> list[E]:
+    def events(self, node: str, kind: type[E], since_ns: int, until_ns: int) -> list[E]:
         """Return the events of one kind that ``node`` recorded in [since, until]."""
         trace = self.traces.get(node, ())
-        return [e for e in trace if isinstance(e, kind) and since <= e.at <= until]
+        return [e for e in trace if isinstance(e, kind) and since_ns <= e.at <= until_ns]
 
-    def before(self, node: str, event: NodeEvent) -> Sequence[NodeEvent]:
+    def events_before(self, node: str, event: NodeEvent) -> Sequence[NodeEvent]:
         """Return the part of the trace of ``node`` before ``event``, by position, not by time."""
         trace = self.traces[node]
-        return trace[: next(place for place, each in enumerate(trace) if each is event)]
+        return trace[: next(position for position, each in enumerate(trace) if each is event)]
 
-    def last_entry(self, node: str, at: int) -> tuple[int, int]:
+    def last_entry(self, node: str, at_ns: int) -> tuple[int, int]:
         """Return (index, term) of the last entry in the log of ``node``; (0, 0) if it has none."""
-        return value_at(self.life.logs.get(node, ()), at, (0, 0))
+        return value_at(self.timeline.logs.get(node, ()), at_ns, (0, 0))
 
-    def source(self, node: str, at: int) -> str:
+    def source(self, node: str, at_ns: int) -> str:
         """Return the node from which ``node`` pulled entries; "" if there was none."""
-        return value_at(self.life.sources.get(node, ()), at, "")
+        return value_at(self.timeline.sources.get(node, ()), at_ns, "")
 
-    def role(self, node: str, at: int) -> str:
-        return value_at(self.life.roles.get(node, ()), at, "")
+    def role(self, node: str, at_ns: int) -> str:
+        return value_at(self.timeline.roles.get(node, ()), at_ns, "")
 
-    def log(self, node: str, at: int) -> dict[int, int]:
-        """Return the log of ``node`` at time ``at``, as a map from entry index to term."""
-        return log_after(event for event in self.traces.get(node, ()) if event.at <= at)
+    def log(self, node: str, at_ns: int) -> dict[int, int]:
+        """Return the log of ``node`` at time ``at_ns``, as a map from entry index to term."""
+        return replay_log(event for event in self.traces.get(node, ()) if event.at <= at_ns)
 
 
-def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
+def replay_log(events: Iterable[NodeEvent]) -> dict[int, int]:
     """Replay one node's trace ``events``, and return its log as a map from entry index to term.
 
     Of the entries that the node received only inside a snapshot, just the last one is included.
@@ -75,11 +75,11 @@ def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
     return log
 
 
-def last_change(points: Sequence[Point[T]], at: int) -> int:
-    """Return when the time series ``points`` last changed, up to time ``at``; 0 if it never did."""
-    return max((point.at for point in points if point.at <= at), default=0)
+def last_change_ns(points: Sequence[Point[T]], at_ns: int) -> int:
+    """Return when the time series ``points`` last changed, up to time ``at_ns``; 0 if it never did."""
+    return max((point.at for point in points if point.at <= at_ns), default=0)
 
 
-def names(nodes: Iterable[str]) -> str:
+def format_nodes(nodes: Iterable[str]) -> str:
     """List nodes in a sentence: "n0, n1 and n2"."""
     return join_names(sorted(nodes))

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Append, Failed, Ok
@@ -24,15 +24,21 @@ from hearsay.histories.cluster.trace import (
     describe_session,
 )
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for
+from hearsay.histories.notation import time_formatter_for
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import how_often
-from hearsay.judging.diagnosis import NOTHING, Diagnosis, culprit_of, diagnose_by_faults, name_of
-from hearsay.judging.fault_context import faults_of
+from hearsay.histories.quantities import format_times
+from hearsay.judging.diagnosis import (
+    NO_DIAGNOSIS,
+    Diagnosis,
+    culprit_of,
+    diagnose_by_faults,
+    op_phrase,
+)
+from hearsay.judging.fault_context import describe_active_faults
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.surroundings import Surroundings
+from hearsay.lab.diagnosis.surroundings import NodeDiagnoser
 
-UNKNOWN_OUTCOME: Final = (
+RULE_DEFINITE_FAILURE: Final = (
     "a client may report a write as failed only if each of its requests was refused or never sent"
 )
 
@@ -80,7 +86,7 @@ class TraceDiagnoser:
         self._traces = traces
         self._writes = writes
         self._attempts = attempts
-        self._around = Surroundings(history.effective_faults, traces)
+        self._node_diagnoser = NodeDiagnoser(history.effective_faults, traces)
         self._entries: dict[int, _Entry] = {}
         self._applied: dict[int, dict[int, str]] = {}
         self._results: dict[tuple[int, int], dict[int, str]] = {}
@@ -96,35 +102,37 @@ class TraceDiagnoser:
                         entry = _Entry(history.op(index), node, event.index, event.term)
                         self._entries.setdefault(index, entry)
 
-    def of(self, anomaly: Anomaly) -> Diagnosis:
+    def diagnose(self, anomaly: Anomaly) -> Diagnosis:
         """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
         if not anomaly.evidence:
-            return self._around.explain(anomaly)
+            return self._node_diagnoser.explain(anomaly)
         count = len(self._history.ops)
         ops = [self._history.op(index) for index in anomaly.evidence if index < count]
-        acts = Acts(clock_for(ops))
-        if (found := self._refused(ops, acts)) is not NOTHING:
+        describer = OpDescriber(time_formatter_for(ops))
+        if (found := self._diagnose_false_failure(ops, describer)) is not NO_DIAGNOSIS:
             return found
         if not self._traces:
             return diagnose_by_faults(self._history, anomaly)
         answered = [op for op in ops if isinstance(op.outcome, Ok)]
         if (culprit := culprit_of(anomaly, answered)) is None:
-            return NOTHING
+            return NO_DIAGNOSIS
         entries = [self._entries[op.index] for op in ops if op.index in self._entries]
         entries.sort(key=lambda entry: entry.index, reverse=True)
         for entry in entries:
-            if (found := self._lost(entry, acts)) is not NOTHING:
+            if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
                 return found
         if anomaly.cycle:  # No single answer is wrong.
-            return self._together(answered, acts)
-        if (found := self._executed_again(anomaly, entries, acts)) is not NOTHING:
+            return self._diagnose_cycle(answered, describer)
+        if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
             return found
-        if (found := self._renamed(anomaly, ops, acts)) is not NOTHING:
+        if (found := self._diagnose_wrong_client_id(anomaly, ops, describer)) is not NO_DIAGNOSIS:
             return found
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
-        return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
+        return self._diagnose_answer(
+            culprit, before, describer, self._describe_retry(anomaly, ops, describer)
+        )
 
-    def _refused(self, ops: Sequence[Op], acts: Acts) -> Diagnosis:
+    def _diagnose_false_failure(self, ops: Sequence[Op], describer: OpDescriber) -> Diagnosis:
         """Name the attempt by which an operation took effect although it was reported as failed.
 
         Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
@@ -133,18 +141,18 @@ class TraceDiagnoser:
         for op in ops:
             if not isinstance(op.outcome, Failed) or not self._attempts.get(op.index):
                 continue
-            suspects = self._may_have_executed(op)
+            suspects = self._suspect_attempts(op)
             refused = [each for each in suspects if each.returned is not None]
-            endings = " and ".join(dict.fromkeys(map(_describe_ending, suspects)))
+            reasons = " and ".join(dict.fromkeys(map(_describe_failure, suspects)))
             return Diagnosis(
-                f"{name_of(op, acts)} took effect, although {endings}",
+                f"{op_phrase(op, describer)} took effect, although {reasons}",
                 tuple(dict.fromkeys(each.node for each in refused)),
                 refused[-1].returned if refused else suspects[-1].departed,
-                "" if refused else UNKNOWN_OUTCOME,
+                "" if refused else RULE_DEFINITE_FAILURE,
             )
-        return NOTHING
+        return NO_DIAGNOSIS
 
-    def _may_have_executed(self, op: Op) -> Sequence[Attempt]:
+    def _suspect_attempts(self, op: Op) -> Sequence[Attempt]:
         """Return the attempts at the write ``op`` that the traces do not rule out; at least one.
 
         Only a leader executes writes, and only those that were sent before it appended them.  If
@@ -176,62 +184,66 @@ class TraceDiagnoser:
             and event.session in sessions
             and event.term in self._applied.get(event.index, ())
         ]
-        if not copies or any(node in self._around.shifted for _, node in copies):
+        if not copies or any(node in self._node_diagnoser.skewed_nodes for _, node in copies):
             return None
         appended_at, node = min(copies)
         return node, appended_at
 
-    def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Diagnosis:
+    def _diagnose_answer(
+        self, culprit: Op, before: _Entry | None, describer: OpDescriber, retry_note: str
+    ) -> Diagnosis:
         """Say which node gave the impossible answer in operation ``culprit``, and in what state.
 
         Args:
             before: The log entry of a write that the answer should have reflected, if known.
-            acts: Describes operations in words.
-            repeated: Text with which the diagnosis begins, or "". It says that an append took
+            describer: Describes operations in words.
+            retry_note: Text with which the diagnosis begins, or "". It says that an append took
                 effect more than once because its client sent it again.
         """
-        asked = self._answer_to(culprit)
+        attempt = self._answered_attempt(culprit)
         own = self._entries.get(culprit.index)
-        node = self._answerer(culprit)
+        node = self._answering_node(culprit)
         if not node:
-            return Diagnosis(repeated)
-        said = f"{name_of(culprit, acts)} was answered by {node}"
-        if asked is not None and asked.node == node and (state := self._state_of(asked)):
-            said += f", {state.role}" if state.role else ""
+            return Diagnosis(retry_note)
+        message = f"{op_phrase(culprit, describer)} was answered by {node}"
+        if attempt is not None and attempt.node == node and (state := self._state_of(attempt)):
+            message += f", {state.role}" if state.role else ""
             # An operation with its own entry went through the log, so lag cannot explain it.
             if own is None and before is not None and state.applied < before.index:
-                missed = f"{acts.attempt(before.op)} (entry {before.index})"
-                said += f", which had not applied {missed} when asked"
-        around = faults_of(
+                missed = f"{describer.noun_phrase(before.op)} (entry {before.index})"
+                message += f", which had not applied {missed} when asked"
+        faults = describe_active_faults(
             self._history.effective_faults,
             node,
-            culprit.completed if asked is None else asked.departed,
+            culprit.completed if attempt is None else attempt.departed,
         )
-        sentences = (repeated, said, self._unlike(own), around)
-        return Diagnosis("; ".join(filter(None, sentences)), (node,))
+        parts = (retry_note, message, self._describe_nondeterminism(own), faults)
+        return Diagnosis("; ".join(filter(None, parts)), (node,))
 
-    def _answerer(self, op: Op) -> str:
+    def _answering_node(self, op: Op) -> str:
         """Return the node that answered ``op``; "" if that is unknown."""
         if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
             return own.node
-        asked = self._answer_to(op)
-        return "" if asked is None else asked.node
+        attempt = self._answered_attempt(op)
+        return "" if attempt is None else attempt.node
 
-    def _together(self, answered: Sequence[Op], acts: Acts) -> Diagnosis:
+    def _diagnose_cycle(self, answered: Sequence[Op], describer: OpDescriber) -> Diagnosis:
         """Say which node answered each operation of a dependency cycle.
 
         No single answer in a cycle is wrong, so a node is blamed only if it gave all of them.
-        Return ``NOTHING`` if it is unknown who answered one of the operations.
+        Return ``NO_DIAGNOSIS`` if it is unknown who answered one of the operations.
         """
-        nodes = [self._answerer(op) for op in answered]
+        nodes = [self._answering_node(op) for op in answered]
         if not all(nodes):
-            return NOTHING
+            return NO_DIAGNOSIS
         if len(set(nodes)) == 1:
             return Diagnosis(f"{nodes[0]} answered all of these operations", (nodes[0],))
         pairs = zip(answered, nodes, strict=True)
-        return Diagnosis("; ".join(f"{node} answered {name_of(op, acts)}" for op, node in pairs))
+        return Diagnosis(
+            "; ".join(f"{node} answered {op_phrase(op, describer)}" for op, node in pairs)
+        )
 
-    def _unlike(self, entry: _Entry | None) -> str:
+    def _describe_nondeterminism(self, entry: _Entry | None) -> str:
         """Name the nodes that got different results from applying ``entry``; "" if none did."""
         found = {} if entry is None else self._results.get((entry.index, entry.term), {})
         if entry is None or len(found) < 2:
@@ -240,15 +252,17 @@ class TraceDiagnoser:
             f"applying entry {entry.index} gave different results on {' and '.join(found.values())}"
         )
 
-    def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Diagnosis:
+    def _diagnose_double_apply(
+        self, anomaly: Anomaly, entries: Sequence[_Entry], describer: OpDescriber
+    ) -> Diagnosis:
         """Explain a duplicate list element, if a node applied the same append twice.
 
-        Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
+        Return ``NO_DIAGNOSIS`` if the anomaly is of another kind, or the traces do not show this.
         """
-        added = [entry for entry in entries if isinstance(entry.op.call, Append)]
-        if anomaly.symptom != DUPLICATE or len(added) != 1:
-            return NOTHING
-        entry, trace = added[0], self._traces[added[0].node]
+        appends = [entry for entry in entries if isinstance(entry.op.call, Append)]
+        if anomaly.symptom != DUPLICATE or len(appends) != 1:
+            return NO_DIAGNOSIS
+        entry, trace = appends[0], self._traces[appends[0].node]
         # Copies of one request have the same digest, wherever they stand in the log.
         digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
         own = digests.get((entry.index, entry.term))
@@ -257,87 +271,89 @@ class TraceDiagnoser:
             if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
                 copies.setdefault(event.index, event.at)
         if len(copies) < 2:
-            return NOTHING
+            return NO_DIAGNOSIS
         first, second, *_ = copies
         return Diagnosis(
-            f"{entry.node} executed {name_of(entry.op, acts)} as entry {first}, and again as entry"
+            f"{entry.node} executed {op_phrase(entry.op, describer)} as entry {first}, and again as entry"
             f" {second}: it did not notice that the request was repeated",
             (entry.node,),
-            None if entry.node in self._around.shifted else copies[second],
+            None if entry.node in self._node_diagnoser.skewed_nodes else copies[second],
         )
 
-    def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Diagnosis:
+    def _diagnose_wrong_client_id(
+        self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber
+    ) -> Diagnosis:
         """Explain a duplicate list element, if a node forwarded the append with a wrong client ID.
 
         Retries are recognized by client ID, so the client's retry is then executed a second time.
-        Return ``NOTHING`` if the traces do not show this.
+        Return ``NO_DIAGNOSIS`` if the traces do not show this.
         """
-        added = [op for op in ops if isinstance(op.call, Append)]
-        if anomaly.symptom != DUPLICATE or len(added) != 1 or self._around.shifted:
-            return NOTHING
+        appends = [op for op in ops if isinstance(op.call, Append)]
+        if anomaly.symptom != DUPLICATE or len(appends) != 1 or self._node_diagnoser.skewed_nodes:
+            return NO_DIAGNOSIS
         clients = {each.client for sent in self._attempts.values() for each in sent}
-        for asked, again in pairwise(self._attempts.get(added[0].index, ())):
-            for node in sorted(self._traces.keys() - {asked.node}):
+        for attempt, retry in pairwise(self._attempts.get(appends[0].index, ())):
+            for node in sorted(self._traces.keys() - {attempt.node}):
                 for event in self._traces[node]:
                     if (
                         isinstance(event, Answered)
                         and event.client not in clients
-                        and asked.departed <= event.at <= again.departed
+                        and attempt.departed <= event.at <= retry.departed
                     ):
                         return Diagnosis(
-                            f"{asked.node} forwarded {name_of(added[0], acts)} under the wrong"
+                            f"{attempt.node} forwarded {op_phrase(appends[0], describer)} under the wrong"
                             f' client name "{event.client}"; {node} executed it as entry'
                             f" {event.index}, and so took the client's retry for a new request",
-                            (asked.node,),
-                            asked.departed,
+                            (attempt.node,),
+                            attempt.departed,
                             "a node keeps the client's name on a request that it forwards",
                         )
-        return NOTHING
+        return NO_DIAGNOSIS
 
-    def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
+    def _describe_retry(self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber) -> str:
         """Explain a duplicate list element by a client's retry; "" if there was no retry."""
-        added = [op for op in ops if isinstance(op.call, Append)]
-        if anomaly.symptom != DUPLICATE or len(added) != 1:
+        appends = [op for op in ops if isinstance(op.call, Append)]
+        if anomaly.symptom != DUPLICATE or len(appends) != 1:
             return ""
-        sent = self._attempts.get(added[0].index, ())
+        sent = self._attempts.get(appends[0].index, ())
         if len(sent) < 2:
             return ""
         return (
-            f"{name_of(added[0], acts)} took effect more than once: its client sent it"
-            f" {how_often(len(sent))}, first to {sent[0].node} and last to {sent[-1].node}"
+            f"{op_phrase(appends[0], describer)} took effect more than once: its client sent it"
+            f" {format_times(len(sent))}, first to {sent[0].node} and last to {sent[-1].node}"
         )
 
-    def _lost(self, entry: _Entry, acts: Acts) -> Diagnosis:
+    def _diagnose_lost_write(self, entry: _Entry, describer: OpDescriber) -> Diagnosis:
         """Say that an acknowledged write was lost: a node applied another entry at its index.
 
-        Return ``NOTHING`` if the traces do not show this.
+        Return ``NO_DIAGNOSIS`` if the traces do not show this.
         """
         for term, node in self._applied.get(entry.index, {}).items():
             if term != entry.term:
                 return Diagnosis(
-                    f"{acts.attempt(entry.op)} was lost: {entry.node} acknowledged it as entry"
+                    f"{describer.noun_phrase(entry.op)} was lost: {entry.node} acknowledged it as entry"
                     f" {entry.index} of term {entry.term}, but {node} applied another entry"
                     f" at that index, of term {term}",
                     tuple(dict.fromkeys((entry.node, node))),
                 )
-        return NOTHING
+        return NO_DIAGNOSIS
 
-    def _answer_to(self, op: Op) -> Attempt | None:
+    def _answered_attempt(self, op: Op) -> Attempt | None:
         """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
         last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
         return None if last is None or last.answer != "answered" else last
 
-    def _state_of(self, asked: Attempt) -> _State | None:
-        """Return the state of a node when the request ``asked`` was sent to it, if known."""
-        if asked.returned is None or asked.node not in self._traces:
+    def _state_of(self, attempt: Attempt) -> _State | None:
+        """Return the state of a node when the request ``attempt`` was sent to it, if known."""
+        if attempt.returned is None or attempt.node not in self._traces:
             return None
-        if asked.node in self._around.shifted:
+        if attempt.node in self._node_diagnoser.skewed_nodes:
             return None
         applied, role, term = 0, "follower", 0
-        for event in self._traces[asked.node]:
-            if event.at > asked.returned:
+        for event in self._traces[attempt.node]:
+            if event.at > attempt.returned:
                 break
-            if event.at > asked.departed:
+            if event.at > attempt.departed:
                 if isinstance(event, Booted | RoleChanged):
                     return _State(applied, "")
                 continue
@@ -352,14 +368,14 @@ class TraceDiagnoser:
                     pass
         if role != "leader":
             return _State(applied, f"a {role.replace('_', '-')}", may_lead=False)
-        newest = self._around.leader(asked.departed)
+        newest = self._node_diagnoser.leader(attempt.departed)
         if newest is None or newest.term <= term:
             return _State(applied, f"the leader of term {term}")
         by_then = f"{newest.node} already led term {newest.term}"
         return _State(applied, f"the deposed leader of term {term} ({by_then})")
 
 
-def _describe_ending(attempt: Attempt) -> str:
+def _describe_failure(attempt: Attempt) -> str:
     """Say why the client took an attempt for failed."""
     if attempt.returned is None:
         reason = f' ("{attempt.answer}")' if attempt.answer else ""

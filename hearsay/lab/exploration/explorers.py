@@ -8,9 +8,9 @@ from typing import Final, TypeAlias
 
 from hearsay.base.errors import BadOption
 from hearsay.base.names import MS
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.base.spelling import not_one_of
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -20,13 +20,13 @@ Explorer: TypeAlias = Callable[[Plan], Plan]
 """A function that turns the plan that was drawn from a seed into the one to run."""
 
 
-def as_drawn(plan: Plan) -> Plan:
+def unchanged(plan: Plan) -> Plan:
     return plan
 
 
 def with_priorities(plan: Plan) -> Plan:
     """Give messages random priorities until the faults are healed (``simulation.priorities``)."""
-    rng = derive(plan.options.seed, "priorities")
+    rng = derive_rng(plan.options.seed, "priorities")
     healed_ns = plan.schedule.steps[-1].at_ns
     if not healed_ns:
         return plan
@@ -36,11 +36,11 @@ def with_priorities(plan: Plan) -> Plan:
         delay_max_ns=rng.choice((50, 200, 800, 3000)) * MS,
         until_ns=healed_ns,
     )
-    network = replace(plan.world.network, priorities=priorities)
-    return replace(plan, world=replace(plan.world, network=network))
+    network = replace(plan.simulation.network, priorities=priorities)
+    return replace(plan, simulation=replace(plan.simulation, network=network))
 
 
-EXPLORERS: Final[dict[str, Explorer]] = {"random": as_drawn, "pct": with_priorities}
+EXPLORERS: Final[dict[str, Explorer]] = {"random": unchanged, "pct": with_priorities}
 
 
 def explorer_of(name: str) -> Explorer:
@@ -51,7 +51,7 @@ def explorer_of(name: str) -> Explorer:
         raise BadOption("--explore", not_one_of(name, EXPLORERS)) from None
 
 
-def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
+def plan_for_mutant(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
     If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
@@ -61,6 +61,6 @@ def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     bug = None if mutant is None else mutant.name
     if guided and suspected.needs:
         nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
-        return draw_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
+        return sample_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
     nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min + seed % 3
-    return draw_plan(seed, {"bug": bug, "nodes": nodes})
+    return sample_plan(seed, {"bug": bug, "nodes": nodes})

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from msgspec import structs
 
 from hearsay.base.names import MS, PPM, SECOND
-from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, draw
+from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, sample_setting
 from hearsay.nemesis.plan import Pace
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -23,11 +23,11 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
+from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.workloads.options import Setting
 
-Settings: TypeAlias = dict[str, int | str | None]
+NodeSettings: TypeAlias = dict[str, int | str | None]
 """Fields of ``NodeConfig`` that differ from its defaults."""
 
 
@@ -42,7 +42,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.PARTITION: ("partition",),
     Need.ONE_WAY_PARTITION: ("partition:one-way",),
     Need.FLAPPING: ("partition:isolate",),
-    Need.SHUNNED: ("partition:shun",),
+    Need.PARTIAL_PARTITION: ("partition:shun",),
     Need.LOSS: ("lossy",),
     Need.DUPLICATION: ("lossy",),
     Need.PAUSE: ("pause",),
@@ -51,20 +51,20 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("lossy", "slow", "kill"),
 }
 """Maps each ``Need`` (a circumstance that triggers bugs) to the kinds of faults that cause it."""
-QUIET_HZ: Final = 5.0
+LOW_RATE_HZ: Final = 5.0
 """Calls per second in runs that hunt for bugs that show only when clients are mostly idle.
 
 Most log entries then come from elections and membership changes. An entry that a node wrongly keeps
 also stays visible for longer, since it takes a new write to overwrite it.
 """
-OVERLAPPING: Final = 3
+OVERLAPPING_FAULTS_MAX: Final = 3
 """The limit on simultaneous faults when a bug needs overlapping faults."""
-COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
-"""The names of the node settings that the function ``compacting`` chooses at random."""
-SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
+COMPACTION_SETTINGS: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
+"""The names of the node settings that the function ``sample_compaction`` chooses at random."""
+WORKLOADS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSACTIONS: ("append",),
     Need.BATCHES: ("bank",),
-    Need.EMPTY: ("log",),
+    Need.EMPTY_ENTRIES: ("log",),
     Need.RETRIES: ("list", "counter", "queue"),
     Need.READS: ("register", "list"),
 }
@@ -76,45 +76,47 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.READS: {"keys-active": 1, "reads-percent": 60, "concurrency-per-key-max": 20},
     Need.REFUSALS: {"refused-percent": 10},
     Need.RETRIES: {"retries": "exactly-once"},
-    Need.EMPTY: {"empty-percent": 30},
+    Need.EMPTY_ENTRIES: {"empty-percent": 30},
 }
 """Maps each trigger of bugs (``Need``) to the workload and client options that bring it about."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Draft:
+class PlanDraft:
     """The settings of a simulated run as drawn from its seed, before its faults are planned.
 
     Attributes:
-        rare: The probability of something unusual, such as a long delay, for each message and each
+        rare_event_probability: The probability of something unusual, such as a long delay, for each message and each
             start of a node.
         forwarding: True if clients let any node forward their writes to the leader.
-        at_once: The number of faults that may be active at the same time.
+        concurrent_faults: The number of faults that may be active at the same time.
     """
 
     options: RunOptions
-    node: Settings
+    node: NodeSettings
     network: NetworkOptions
     disk: DiskOptions
     clock: ClockOptions
     pace: Pace
-    rare: float
+    rare_event_probability: float
     forwarding: bool
-    at_once: int
+    concurrent_faults: int
 
 
-def favour_needs(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
+def bias_toward_triggers(
+    rng: random.Random, needs: Collection[Need], draft: PlanDraft
+) -> PlanDraft:
     """Adjust a run's settings so that the triggers of a suspected bug (``needs``) are likely.
 
     The resulting run is short and eventful: the cluster and its time-outs are small, and faults
     last about as long as elections.
     """
-    draft = _brisk(rng, draft)
+    draft = _with_short_timeouts(rng, draft)
     options, node = draft.options, draft.node
     kinds = {kind for need in needs for kind in FAULTS_FOR.get(need, ())}
     if kinds:
         options = structs.replace(options, faults=tuple(sorted(kinds)))
-    for need, workloads in SHOWN_BY.items():
+    for need, workloads in WORKLOADS_FOR.items():
         if need in needs:
             options = structs.replace(options, workload=rng.choice(workloads))
     if Need.READS in needs:
@@ -124,10 +126,12 @@ def favour_needs(rng: random.Random, needs: Collection[Need], draft: Draft) -> D
     if Need.LEASE_READS in needs:
         options = structs.replace(options, reads=Consistency.LEASE.value)
     if Need.COMPACTION in needs:
-        node = node | compacting(rng)
+        node = node | sample_compaction(rng)
     if Need.OVERLOAD in needs:
         options = structs.replace(options, concurrency=20)
-        node = {name: node[name] for name in node if name not in COMPACTING} | narrow(rng)
+        node = {
+            name: node[name] for name in node if name not in COMPACTION_SETTINGS
+        } | sample_byte_limits(rng)
     if Need.SMALL_BATCHES in needs:
         node = node | {"entries_max": rng.choice((1, 2))}
     if Need.CHAINS in needs:
@@ -136,24 +140,24 @@ def favour_needs(rng: random.Random, needs: Collection[Need], draft: Draft) -> D
     if Need.GATEWAY in needs:
         draft = replace(draft, forwarding=True)
     if Need.CLOCK_DRIFT in needs:
-        draft = _drifting(rng, draft)
+        draft = _with_clock_drift(rng, draft)
     if Need.DELAY in needs:
-        draft = _sluggish(rng, draft)
+        draft = _with_slow_network(rng, draft)
     if Need.STRAGGLING in needs:
-        draft = _straggling(rng, draft)
+        draft = _with_stragglers(rng, draft)
     if Need.FLAPPING in needs:
-        draft = _flapping(rng, draft)
-    if Need.OVERLAP in needs:
-        draft = replace(draft, at_once=OVERLAPPING)
-    if Need.QUIET in needs:
-        draft = replace(draft, options=structs.replace(draft.options, rate_hz=QUIET_HZ))
-    return _peaceful(rng, draft) if Need.PEACE in needs else draft
+        draft = _with_rapid_faults(rng, draft)
+    if Need.OVERLAPPING_FAULTS in needs:
+        draft = replace(draft, concurrent_faults=OVERLAPPING_FAULTS_MAX)
+    if Need.LOW_LOAD in needs:
+        draft = replace(draft, options=structs.replace(draft.options, rate_hz=LOW_RATE_HZ))
+    return _with_reliable_io(rng, draft) if Need.FAULT_FREE_PERIOD in needs else draft
 
 
-def _brisk(rng: random.Random, draft: Draft) -> Draft:
+def _with_short_timeouts(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Use a short run, three nodes, short time-outs, and faults about as long as an election."""
     election_ms = rng.choice((100, 200, 300))
-    unit = election_ms * MS
+    election_ns = election_ms * MS
     shortest, recovery = rng.choice(((0.5, 0.5), (1, 0.2), (2, 1), (4, 1)))
     return replace(
         draft,
@@ -162,111 +166,111 @@ def _brisk(rng: random.Random, draft: Draft) -> Draft:
         ),
         node=draft.node
         | {
-            "election_timeout_min_ns": unit,
-            "election_timeout_max_ns": 2 * unit,
-            "heartbeat_interval_ns": unit // 5,
-            "request_timeout_ns": 2 * unit,
-            "pull_wait_ns": unit * rng.choice((0, 1)),
+            "election_timeout_min_ns": election_ns,
+            "election_timeout_max_ns": 2 * election_ns,
+            "heartbeat_interval_ns": election_ns // 5,
+            "request_timeout_ns": 2 * election_ns,
+            "pull_wait_ns": election_ns * rng.choice((0, 1)),
         },
-        network=NetworkOptions(latency_max_ns=unit // rng.choice((20, 100)), jitter=1.0),
-        disk=DiskOptions(sync_max_ns=unit // rng.choice((20, 100))),
+        network=NetworkOptions(latency_max_ns=election_ns // rng.choice((20, 100)), jitter=1.0),
+        disk=DiskOptions(sync_max_ns=election_ns // rng.choice((20, 100))),
         pace=Pace(
-            first_ns=2 * unit,
-            duration_min_ns=int(unit * shortest),
-            duration_max_ns=int(unit * (shortest + 2)),
-            recovery_ns=int(unit * recovery),
-            interval_ns=int(unit * (shortest + recovery + 1)),
-            tail_ns=2 * unit + SECOND,
+            first_ns=2 * election_ns,
+            duration_min_ns=int(election_ns * shortest),
+            duration_max_ns=int(election_ns * (shortest + 2)),
+            recovery_ns=int(election_ns * recovery),
+            interval_ns=int(election_ns * (shortest + recovery + 1)),
+            tail_ns=2 * election_ns + SECOND,
         ),
     )
 
 
-def _sluggish(rng: random.Random, draft: Draft) -> Draft:
+def _with_slow_network(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Make the network so slow that old messages are still in flight during elections."""
-    unit = int(draft.node["election_timeout_min_ns"] or 0)
+    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
-        node=draft.node | {"commit_news_delay_ns": unit // rng.choice((10, 2))},
+        node=draft.node | {"commit_news_delay_ns": election_ns // rng.choice((10, 2))},
         network=NetworkOptions(
-            latency_max_ns=int(unit * rng.choice((0.05, 0.1, 0.2))),
+            latency_max_ns=int(election_ns * rng.choice((0.05, 0.1, 0.2))),
             jitter=rng.choice((1.0, 3.0)),
-            weather=MessageOdds(
+            link_noise=LinkNoise(
                 loss=rng.choice((0.0, 0.05, 0.1)),
                 straggling=rng.choice((0.0, 0.05, 0.2)),
-                straggle_max_ns=unit * rng.choice((1, 3)),
+                straggle_max_ns=election_ns * rng.choice((1, 3)),
             ),
         ),
     )
 
 
-def _straggling(rng: random.Random, draft: Draft) -> Draft:
+def _with_stragglers(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Delay some messages so much that they arrive during a later election."""
-    unit = int(draft.node["election_timeout_min_ns"] or 0)
-    weather = MessageOdds(
+    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
+    link_noise = LinkNoise(
         loss=rng.choice((0.0, 0.1)),
         straggling=rng.choice((0.2, 0.5)),
-        straggle_max_ns=unit * rng.choice((2, 4)),
+        straggle_max_ns=election_ns * rng.choice((2, 4)),
     )
     return replace(
         draft,
         # Requests must outlast the delays, or a node that lags would never catch up.
-        node=draft.node | {"request_timeout_ns": 5 * unit, "entries_max": 256},
-        network=replace(draft.network, weather=weather),
-        at_once=rng.choice((1, 2, 3)),
+        node=draft.node | {"request_timeout_ns": 5 * election_ns, "entries_max": 256},
+        network=replace(draft.network, link_noise=link_noise),
+        concurrent_faults=rng.choice((1, 2, 3)),
     )
 
 
-def _drifting(rng: random.Random, draft: Draft) -> Draft:
+def _with_clock_drift(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Make clocks drift so fast that their differences dwarf the latency of messages.
 
     Also keep election time-outs near their minimum, and shorten the clients' time-out so that they
     soon ask another node.
     """
-    unit = rng.choice((200, 300)) * MS
-    options = structs.replace(draft.options, operation_timeout_ms=unit // MS)
+    election_ns = rng.choice((200, 300)) * MS
+    options = structs.replace(draft.options, operation_timeout_ms=election_ns // MS)
     node = draft.node | {
-        "election_timeout_min_ns": unit,
-        "election_timeout_max_ns": 6 * unit // 5,
-        "heartbeat_interval_ns": unit // 10,
+        "election_timeout_min_ns": election_ns,
+        "election_timeout_max_ns": 6 * election_ns // 5,
+        "heartbeat_interval_ns": election_ns // 10,
         "commit_news_delay_ns": 0,
     }
     draft = replace(draft, options=options, node=node, network=NetworkOptions(), disk=DiskOptions())
-    draft = coarse(draft)
+    draft = with_large_drift_bound(draft)
     least_ppm = draft.clock.drift_max_ppm * 2 // 3
     return replace(draft, clock=replace(draft.clock, drift_min_ppm=least_ppm))
 
 
-def _flapping(rng: random.Random, draft: Draft) -> Draft:
+def _with_rapid_faults(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Change a run's settings so that faults come about as fast as elections, under heavy load."""
-    unit = int(draft.node["election_timeout_min_ns"] or 0)
+    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
         options=structs.replace(draft.options, concurrency=20, rate_hz=150.0),
         pace=replace(
             draft.pace,
-            duration_min_ns=unit * 3 // 2,
-            duration_max_ns=unit * rng.choice((3, 5)),
-            recovery_ns=unit // rng.choice((10, 2)),
-            interval_ns=5 * unit // 2,
+            duration_min_ns=election_ns * 3 // 2,
+            duration_max_ns=election_ns * rng.choice((3, 5)),
+            recovery_ns=election_ns // rng.choice((10, 2)),
+            interval_ns=5 * election_ns // 2,
         ),
-        at_once=1,
+        concurrent_faults=1,
     )
 
 
-def _peaceful(rng: random.Random, draft: Draft) -> Draft:
+def _with_reliable_io(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Make the network and the disks fast and reliable, and make the scheduled faults long.
 
     This exposes liveness bugs: a lack of progress during a fault cannot be blamed on slowness.
     """
-    unit = rng.choice((100, 200)) * MS
+    election_ns = rng.choice((100, 200)) * MS
     return replace(
         draft,
         options=structs.replace(draft.options, time_s=15.0, rate_hz=50.0),
         node=draft.node
         | {
-            "election_timeout_min_ns": unit,
-            "election_timeout_max_ns": 2 * unit,
-            "heartbeat_interval_ns": unit // 5,
+            "election_timeout_min_ns": election_ns,
+            "election_timeout_max_ns": 2 * election_ns,
+            "heartbeat_interval_ns": election_ns // 5,
             "fanout": SYSTEMS[BUILT_IN].nodes_max,
             "entries_max": 256,
         },
@@ -274,41 +278,41 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
         disk=DiskOptions(sync_max_ns=3 * MS),
         pace=Pace(
             first_ns=rng.choice((1, 3)) * SECOND,
-            duration_min_ns=17 * unit,
-            duration_max_ns=30 * unit,
-            recovery_ns=rng.choice((1, 10)) * unit,
-            interval_ns=27 * unit,
+            duration_min_ns=17 * election_ns,
+            duration_max_ns=30 * election_ns,
+            recovery_ns=rng.choice((1, 10)) * election_ns,
+            interval_ns=27 * election_ns,
             tail_ns=2 * SECOND,
         ),
-        rare=0.0,
-        at_once=1,
+        rare_event_probability=0.0,
+        concurrent_faults=1,
     )
 
 
-def coarse(draft: Draft) -> Draft:
+def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
     """Set the nodes' limit on clock drift to 90%, and let clocks drift up to that limit.
 
     A correct leader shortens its lease by 90% to be safe. One that shortens it too little then
     keeps answering reads long after its lease should have ended.
     """
-    allowed = 900_000
+    bound_ppm = 900_000
     # Two clocks that drift at this rate in opposite directions are just within the limit.
-    drift = allowed * PPM // (2 * PPM + allowed)
+    drift_ppm = bound_ppm * PPM // (2 * PPM + bound_ppm)
     return replace(
         draft,
-        node=draft.node | {"clock_drift_max_ppm": allowed},
-        clock=ClockOptions(drift_max_ppm=drift),
+        node=draft.node | {"clock_drift_max_ppm": bound_ppm},
+        clock=ClockOptions(drift_max_ppm=drift_ppm),
     )
 
 
-def compacting(rng: random.Random) -> Settings:
+def sample_compaction(rng: random.Random) -> NodeSettings:
     """Pick random snapshot settings that make nodes compact their logs all the time."""
-    return {name: draw(rng, name) for name in COMPACTING}
+    return {name: sample_setting(rng, name) for name in COMPACTION_SETTINGS}
 
 
-def narrow(rng: random.Random) -> Settings:
+def sample_byte_limits(rng: random.Random) -> NodeSettings:
     """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
     return {
         "batch_bytes_max": ENTRIES_BYTES_MAX,
-        "uncommitted_bytes_max": draw(rng, "uncommitted_bytes_max"),
+        "uncommitted_bytes_max": sample_setting(rng, "uncommitted_bytes_max"),
     }

@@ -19,25 +19,28 @@ from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning
 from hearsay.lab.shrinking.simpler_plans import with_seed
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
-from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.clock import SkewClock
+from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import FileFault, FlipBit
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.schedule import Schedule, heal_at
-from hearsay.planning.faults import fitting_schedule
+from hearsay.planning.faults import read_run_schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.shrinking.simplification import without_triggers
-from hearsay.shrinking.target_failure import start_of
+from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import script_of
 from hearsay.workloads.options import with_settings
 
-_STEPS: Final = {Moment.ANY: Moment.ANY, Moment.AFTER_SYNC: Moment.PERSISTED}
+_CRASH_POINTS: Final = {
+    CrashMoment.ANY: CrashMoment.ANY,
+    CrashMoment.AFTER_SYNC: CrashMoment.PERSISTED,
+}
 _SKEW_MAX_NS: Final = 3 * SECOND
 
 
@@ -58,8 +61,8 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     main_phase = _main_phase(events, options.time_s)
     return Plan(
         options=options,
-        schedule=_timed(fitting_schedule(run, options), events),
-        world=WorldOptions(nodes=options.nodes, node=_node_settings(options)),
+        schedule=_resolve_triggers(read_run_schedule(run, options), events),
+        simulation=ClusterOptions(nodes=options.nodes, node=_node_settings(options)),
         script=Script(
             calls=script_of(main_phase, options.concurrency),
             final_reads=True,
@@ -74,23 +77,25 @@ def _node_settings(options: RunOptions) -> dict[str, int]:
     return in_nanoseconds(tuning.timing(options.workload)) | tuning.topology()
 
 
-def _timed(schedule: Schedule, events: Sequence[Event]) -> Schedule:
+def _resolve_triggers(schedule: Schedule, events: Sequence[Event]) -> Schedule:
     """Replace the triggers by the times at which they fired: the simulator has other events."""
     began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
     *faults, healing = schedule.steps
-    timed = without_triggers(faults, began, start_of(events))
-    steps = [replace(step, fault=_simulated(step.fault)) for step in timed]
+    timed = without_triggers(faults, began, main_phase_start_ns(events))
+    steps = [replace(step, fault=_to_simulated_fault(step.fault)) for step in timed]
     return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(s.end_ns for s in steps)]))))
 
 
-def _simulated(fault: Fault) -> Fault:
+def _to_simulated_fault(fault: Fault) -> Fault:
     """Return the nearest fault for a node that has no files, system calls or wall clock."""
     match fault:
         case CrashAt():
-            return CrashAt(fault.target, _STEPS.get(fault.moment, Moment.PERSIST), fault.count)
+            return CrashAt(
+                fault.target, _CRASH_POINTS.get(fault.moment, CrashMoment.PERSIST), fault.count
+            )
         case FileFault():
             return FlipBit(fault.target)
-        case SkewClock():  # A simulated clock stands still instead of going back.
+        case ClockSkew():  # A simulated clock stands still instead of going back.
             return replace(fault, offset_ns=max(-_SKEW_MAX_NS, min(_SKEW_MAX_NS, fault.offset_ns)))
         case _:
             return fault
@@ -102,7 +107,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
     Times are counted from the start of that phase. In a simulated run it starts at time 0; in a
     live run it starts when the nodes are ready.
     """
-    began = start_of(events)
+    began = main_phase_start_ns(events)
     return [
         replace(event, time=Nanos(event.time - began))
         for event in events
@@ -110,7 +115,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
     ]
 
 
-def worlds(plan: Plan) -> Iterator[Plan]:
+def reseeded_plans(plan: Plan) -> Iterator[Plan]:
     """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
     yield plan
     seed = plan.options.seed

@@ -16,21 +16,21 @@ import msgspec
 from msgspec import Struct
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_json, writing
+from hearsay.base.files import read_json, wrap_os_errors
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Invalid
-from hearsay.lab.shrinking.shrink import Shrinking, Spent, failures_in, story_of
+from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, describe_steps, failures_in
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
 from hearsay.lab.simulated.store import write_run
-from hearsay.library.judged_run import JudgedRun, judge_run
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.library.judged_run import RunResult, analyze_run
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 
 
@@ -48,10 +48,10 @@ class Regression(Struct, frozen=True, kw_only=True):
     symptom: str = ""
     story: tuple[str, ...]
     options: RunOptions = msgspec.field(name="config")
-    world: WorldOptions
+    world: ClusterOptions
     final_reads: bool
     settle_max_ns: int
-    faults: tuple[Timed, ...]
+    faults: tuple[TimedFault, ...]
     calls: tuple[ScriptedCall, ...]
 
     @property
@@ -68,16 +68,16 @@ class Regression(Struct, frozen=True, kw_only=True):
         script = Script(
             calls=self.calls, final_reads=self.final_reads, settle_max_ns=self.settle_max_ns
         )
-        nothing = Schedule(steps=(heal_at(0),))
-        plan = Plan(options=self.options, schedule=nothing, world=self.world, script=script)
+        no_faults = Schedule(steps=(heal_at(0),))
+        plan = Plan(options=self.options, schedule=no_faults, simulation=self.world, script=script)
         return with_faults(plan, self.faults)
 
     def fails(self) -> bool:
         """Run the plan, and return whether it still shows the failure."""
-        verdict = simulate(self.plan).verdict_by(self.checker, Budget())
+        verdict = simulate(self.plan).verdict_of(self.checker, Budget())
         return self.failure in by_signature({self.checker: verdict})
 
-    def accuses_correct_nodes(self) -> bool:
+    def fails_on_correct_nodes(self) -> bool:
         """Run the plan on correct nodes, and return whether any checker finds a violation."""
         return isinstance(simulate(self.plan, CORRECT).verdict(Budget()), Invalid)
 
@@ -89,9 +89,9 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
         checker=failure.checker,
         kind=failure.kind,
         symptom=failure.symptom,
-        story=story_of(plan),
+        story=describe_steps(plan),
         options=plan.options,
-        world=plan.world,
+        world=plan.simulation,
         final_reads=script.final_reads,
         settle_max_ns=script.settle_max_ns,
         faults=faults_of(plan),
@@ -100,44 +100,55 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
 
 
 def shrink_to_regression(
-    plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool], signature: str = ""
+    plan: Plan,
+    make_budget: Callable[[], Budget],
+    is_out_of_time: Callable[[], bool],
+    signature: str = "",
 ) -> Regression | None:
     """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
 
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
-    then no longer fails, return ``None``. ``judging()`` returns the checkers' budget for one run.
-    Shrinking stops early once ``spent()`` is true.  It keeps ``signature``, or any of the plan's.
+    then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one run.
+    Shrinking stops early once ``is_out_of_time()`` is true.  It keeps ``signature``, or any of the plan's.
     """
-    found = failures_in(simulate(plan).verdicts(judging()))
+    found = failures_in(simulate(plan).verdicts(make_budget()))
     failures = [failure for failure in found if signature in ("", str(failure))]
-    shrinking = Shrinking(plan, failures, judging=judging, may_go_on=lambda _: not spent())
-    with suppress(Spent, BadInput):
-        shrinking.search()
-    if shrinking.best.script is None:
+    shrinker = Shrinker(
+        plan, failures, make_budget=make_budget, should_continue=lambda _: not is_out_of_time()
+    )
+    with suppress(BudgetExhausted, BadInput):
+        shrinker.search()
+    if shrinker.best.script is None:
         return None
-    return regression_of(shrinking.best, shrinking.failure)
+    return regression_of(shrinker.best, shrinker.failure)
 
 
 def store_regression(
     runs: RunStore, regression: Regression, command: str, budget: Budget, *, campaign: str = ""
-) -> JudgedRun:
+) -> RunResult:
     """Store the shrunk run with its regression test, and judge it; ``command`` has shrunk it."""
     plan = regression.plan
     arguments = () if campaign else tuple(sys.argv[1:])
-    record = record_of(
-        plan.options, command, arguments, 0, world=plan.world, script=plan.script, campaign=campaign
+    record = new_record(
+        plan.options,
+        command,
+        arguments,
+        0,
+        simulation=plan.simulation,
+        script=plan.script,
+        campaign=campaign,
     )
     run = write_run(runs, record, simulate(plan))
     write_regression(run.shrunk, regression)
-    with writing(run.path):
+    with wrap_os_errors(run.path):
         run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    return judge_run(runs, run, budget)
+    return analyze_run(runs, run, budget)
 
 
 def encode(regression: Regression) -> bytes:
     """Encode as JSON, with one line for each field and each step."""
     fields = [
-        f' "{name}": {_listed(value) if isinstance(value, tuple) else _plain(value)}'
+        f' "{name}": {_json_list(value) if isinstance(value, tuple) else _json_line(value)}'
         for name, value in zip(_FIELDS, msgspec.structs.astuple(regression), strict=True)
     ]
     return ("{\n" + ",\n".join(fields) + "\n}\n").encode()
@@ -145,7 +156,7 @@ def encode(regression: Regression) -> bytes:
 
 def write_regression(path: Path, regression: Regression) -> None:
     """Write the file; raise ``EnvironmentFailure`` if that fails."""
-    with writing(path):
+    with wrap_os_errors(path):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(encode(regression))
 
@@ -155,43 +166,43 @@ def read_regression(path: Path) -> Regression:
     return read_json(path, Regression, SCHEMA_VERSION)
 
 
-def pytest_file(regression: Regression, data: str) -> str:
+def pytest_file(regression: Regression, json_name: str) -> str:
     """Return the source of a pytest module for ``regression``.
 
-    The module loads the regression from a JSON file in its own directory. ``data`` is the name of
+    The module loads the regression from a JSON file in its own directory. ``json_name`` is the name of
     that file.
     """
     steps = "\n".join(f"    {line}" for line in regression.story)
-    said = repr(str(regression.failure))[1:-1].replace('"', "'")  # It may quote a node.
+    signature = repr(str(regression.failure))[1:-1].replace('"', "'")  # It may quote a node.
     name = regression.options.bug or f"seed_{regression.options.seed}"
     expected = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
     return f'''"""Written by ``hearsay shrink``.
 
 {steps}
 
-{said}
+{signature}
 """
 
 from pathlib import Path
 
 from hearsay.lab.shrinking.regression import read_regression
 
-REGRESSION = read_regression(Path(__file__).with_name("{data}"))
+REGRESSION = read_regression(Path(__file__).with_name("{json_name}"))
 
 
 def test_{name.replace("-", "_")}() -> None:
-{expected}    assert not REGRESSION.accuses_correct_nodes()
+{expected}    assert not REGRESSION.fails_on_correct_nodes()
 '''
 
 
 _FIELDS: Final = tuple(field.encode_name for field in msgspec.structs.fields(Regression))
 
 
-def _listed(values: tuple[Any, ...]) -> str:
+def _json_list(values: tuple[Any, ...]) -> str:
     if not values:
         return "[]"
-    return "[\n" + ",\n".join(f"  {_plain(value)}" for value in values) + "\n ]"
+    return "[\n" + ",\n".join(f"  {_json_line(value)}" for value in values) + "\n ]"
 
 
-def _plain(value: Any) -> str:
+def _json_line(value: Any) -> str:
     return msgspec.json.format(msgspec.json.encode(value), indent=0).decode()

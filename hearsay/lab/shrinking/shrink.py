@@ -22,17 +22,17 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput
 from hearsay.base.names import MS
 from hearsay.checker.base import Budget
-from hearsay.checker.delta_debugging import ddmin, descend
+from hearsay.checker.delta_debugging import ddmin, shrink_greedily
 from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
-from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
-from hearsay.nemesis.schedule import Timed
+from hearsay.lab.simulated.run import CORRECT, Plan, SimulationResult, simulate
+from hearsay.nemesis.schedule import TimedFault
 from hearsay.shrinking.simplification import (
     as_kill,
-    certain,
+    pin_targets,
     simpler_calls,
     simpler_faults,
     without_triggers,
@@ -41,21 +41,21 @@ from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 
 Item = TypeVar("Item")
 
-WORLDS: Final = 3
+EXTRA_SEEDS: Final = 3
 """The number of other seeds to try when a smaller plan does not fail with its own seed."""
 
-SHORT: Final = 2_000 * MS
+HALVING_MIN_NS: Final = 2_000 * MS
 """Shrinking halves a run's duration only while the half is longer than this, in nanoseconds."""
 
 FEW_STEPS: Final = 30
 """The expensive shrinking passes are tried only if at most this many calls and faults remain."""
-SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
+FAULT_SHIFTS_MS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
 """The offsets, in milliseconds, by which shrinking tries to move all faults at once.
 
 Shrinking removes random delays, so calls get faster, and a fault must move to hit the same call.
 """
 
-CHOICES_MAX: Final = 60
+SUBSETS_MAX: Final = 60
 """The most subsets of one size that shrinking tries from a run's calls and faults.
 
 With 10 calls and faults, it tries the 10 singles and the 45 pairs, but not the 120 triples.
@@ -64,24 +64,24 @@ With 10 calls and faults, it tries the 10 singles and the 45 pairs, but not the 
 NODES_MIN: Final = 3
 """Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
 
-PREFERRED: Final = ("raft", "linearizable")
+PREFERRED_CHECKERS: Final = ("raft", "linearizable")
 """The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
 
 
 def failures_in(verdicts: dict[str, Verdict]) -> tuple[Signature, ...]:
-    """Return the signatures in ``verdicts``, those of ``PREFERRED`` checkers first."""
-    last = len(PREFERRED)
-    rank = {name: number for number, name in enumerate(PREFERRED)}
+    """Return the signatures in ``verdicts``, those of ``PREFERRED_CHECKERS`` checkers first."""
+    last = len(PREFERRED_CHECKERS)
+    rank = {name: index for index, name in enumerate(PREFERRED_CHECKERS)}
     return tuple(
         sorted(by_signature(verdicts), key=lambda failure: rank.get(failure.checker, last))
     )
 
 
-class Spent(Exception):
+class BudgetExhausted(Exception):
     """Raised when the budget for shrinking is used up."""
 
 
-class Shrinking:
+class Shrinker:
     """A search for smaller plans that fail.  ``best`` is always the smallest one found so far."""
 
     def __init__(
@@ -89,73 +89,73 @@ class Shrinking:
         plan: Plan,
         failures: Sequence[Signature],
         *,
-        judging: Callable[[], Budget],
-        may_go_on: Callable[[Shrinking], bool],
-        saw: Callable[[Shrinking], None] = lambda _: None,
+        make_budget: Callable[[], Budget],
+        should_continue: Callable[[Shrinker], bool],
+        on_run: Callable[[Shrinker], None] = lambda _: None,
     ) -> None:
         """Prepare to shrink ``plan``.
 
         Args:
             failures: The failures that ``plan`` shows; shrinking preserves the earliest one.
-            judging: Returns the budget of the checkers for one run.
-            may_go_on: Called before a run; if it returns false, the search raises ``Spent``. The
+            make_budget: Returns the budget of the checkers for one run.
+            should_continue: Called before a run; if it returns false, the search raises ``BudgetExhausted``. The
                 first runs, which turn the workload into a fixed list of calls, are exempt.
-            saw: Called after each run.
+            on_run: Called after each run.
         """
         self.best = plan
         self.failures = tuple(failures)
         self.runs = 0
-        self.doing = "recording the calls of the clients"
-        self._judging = judging
-        self._may_go_on = may_go_on
-        self._saw = saw
-        self._known: dict[bytes, bool] = {}
+        self.phase = "recording the calls of the clients"
+        self._make_budget = make_budget
+        self._should_continue = should_continue
+        self._on_run = on_run
+        self._cache: dict[bytes, bool] = {}
 
     # --- the question ------------------------------------------------------------------
 
     def fails(self, plan: Plan) -> bool:
         """Return whether ``plan`` shows the failure; if so, it becomes ``best``."""
-        key = _key(plan)
-        if key not in self._known:
-            self._known[key] = self._shows(plan)
-        if self._known[key]:
+        key = _cache_key(plan)
+        if key not in self._cache:
+            self._cache[key] = self._reproduces(plan)
+        if self._cache[key]:
             self.best = plan
-        return self._known[key]
+        return self._cache[key]
 
-    def fails_somewhere(self, plan: Plan) -> bool:
+    def fails_with_some_seed(self, plan: Plan) -> bool:
         """Return whether ``plan`` fails with its own seed, or with one of a few others."""
-        seeds = (plan.options.seed, *range(WORLDS))
+        seeds = (plan.options.seed, *range(EXTRA_SEEDS))
         return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
-    def _shows(self, plan: Plan) -> bool:
-        if not simpler.is_possible(plan):
+    def _reproduces(self, plan: Plan) -> bool:
+        if not simpler.has_valid_settings(plan):
             return False
         try:
-            shown = self._shown_in(self._run(plan))
-        except Spent:
+            reproduced = self._reproduced_in(self._run(plan))
+        except BudgetExhausted:
             raise
         except Exception:  # noqa: BLE001  A crash is not the failure being shrunk.
             return False
-        if not shown:
+        if not reproduced:
             return False
-        return plan.options.bug is None or not self._accuses_correct_nodes(plan)
+        return plan.options.bug is None or not self._fails_on_correct_nodes(plan)
 
-    def _shown_in(self, simulated: Simulated) -> tuple[Signature, ...]:
+    def _reproduced_in(self, simulated: SimulationResult) -> tuple[Signature, ...]:
         names = dict.fromkeys(failure.checker for failure in self.failures)
-        verdicts = {name: simulated.verdict_by(name, self._judging()) for name in names}
-        shown = by_signature(verdicts)
-        return tuple(one for one in self.failures if one in shown)
+        verdicts = {name: simulated.verdict_of(name, self._make_budget()) for name in names}
+        reproduced = by_signature(verdicts)
+        return tuple(one for one in self.failures if one in reproduced)
 
-    def _accuses_correct_nodes(self, plan: Plan) -> bool:
-        return isinstance(simulate(plan, CORRECT).verdict(self._judging()), Invalid)
+    def _fails_on_correct_nodes(self, plan: Plan) -> bool:
+        return isinstance(simulate(plan, CORRECT).verdict(self._make_budget()), Invalid)
 
-    def _run(self, plan: Plan) -> Simulated:
+    def _run(self, plan: Plan) -> SimulationResult:
         # A plan without a script cannot be stored, so the budget applies only once there is one.
-        if self.best.script is not None and not self._may_go_on(self):
-            raise Spent
+        if self.best.script is not None and not self._should_continue(self):
+            raise BudgetExhausted
         simulated = simulate(plan)
         self.runs += 1
-        self._saw(self)
+        self._on_run(self)
         return simulated
 
     # --- the search --------------------------------------------------------------------
@@ -166,52 +166,52 @@ class Shrinking:
         Raises:
             BadInput: The run no longer fails once its workload is replaced by a fixed list of the
                 same calls. Shrinking works on that list, so it cannot begin.
-            Spent: The budget ran out first; ``best`` is still usable.
+            BudgetExhausted: The budget ran out first; ``best`` is still usable.
         """
-        self._write_down()
+        self._record_script()
         self._choose_failure()
         self._reduce()
         # Not sooner: final reads adapt to a smaller run, but calls in a script do not.
-        if self._write_down_final_reads():
+        if self._record_final_reads():
             self._reduce()
-        self.doing = "rounding times"
-        self._round()
+        self.phase = "rounding times"
+        self._round_times()
 
     def _reduce(self) -> None:
         """Repeat all passes until a round of them drops no step."""
-        steps = steps_of(self.best) + 1
-        while steps_of(self.best) < steps:
-            steps = steps_of(self.best)
-            for doing, work in (
+        steps = count_steps(self.best) + 1
+        while count_steps(self.best) < steps:
+            steps = count_steps(self.best)
+            for phase, run_pass in (
                 ("replacing events by times", self._drop_triggers),
                 ("ending early", self._end_early),
                 ("dropping operations", self._drop_calls),
                 ("dropping faults", self._drop_faults),
                 ("replacing faults by kills", self._prefer_kills),
-                ("making clocks, disks and network less random", self._calm),
-                ("aiming faults at specific nodes", self._name_targets),
+                ("making clocks, disks and network less random", self._reduce_randomness),
+                ("aiming faults at specific nodes", self._pin_targets),
                 ("dropping settings", self._drop_settings),
                 ("dropping clients", self._drop_workers),
-                ("shortening times", self._shorten),
+                ("shortening times", self._shorten_gaps),
                 ("dropping nodes", self._drop_nodes),
                 ("dropping single calls and faults", self._drop_steps),
-                ("keeping only a few calls and faults", self._try_few),
+                ("keeping only a few calls and faults", self._try_small_subsets),
                 ("simplifying faults", self._simplify_faults),
                 ("simplifying operations", self._simplify_calls),
             ):
-                self.doing = doing
-                work()
+                self.phase = phase
+                run_pass()
 
-    def _write_down(self) -> None:
+    def _record_script(self) -> None:
         """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
         if self.best.script is None and not any(map(self.fails, self._scripts())):
             raise BadInput(
                 "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
             )
 
-    def _write_down_final_reads(self) -> bool:
+    def _record_final_reads(self) -> bool:
         """Make the final reads steps that can be dropped; return whether ``best`` changed."""
-        self.doing = "recording the final reads"
+        self.phase = "recording the final reads"
         listed = (plan for plan in self._scripts() if not simpler.script_of(plan).final_reads)
         return simpler.script_of(self.best).final_reads and any(map(self.fails, listed))
 
@@ -219,52 +219,58 @@ class Shrinking:
         """Yield the variants of ``best`` that list the calls which its clients made."""
         events, concurrency = simulate(self.best).events, self.best.options.concurrency
         for after in (False, True):
-            yield from simpler.scripts(
+            yield from simpler.scripted_variants(
                 self.best, script_of(events, concurrency, after_answers=after)
             )
 
     @property
     def failure(self) -> Signature:
         """Return the failure of the smallest plan found so far (``self.best``)."""
-        return self._shown_in(simulate(self.best))[0]
+        return self._reproduced_in(simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
         """Keep only the first of the run's failures, so that everything after it can be cut off."""
         if len(self.failures) > 1:
-            self.doing = "finding the first failure"
+            self.phase = "finding the first failure"
             self._end_early()
-            self.failures = self._shown_in(self._run(self.best))[:1]
-            self._known.clear()
+            self.failures = self._reproduced_in(self._run(self.best))[:1]
+            self._cache.clear()
 
     def _end_early(self) -> None:
         def earlier(plan: Plan) -> Iterator[Plan]:
-            times = simpler.moments(plan)
+            times = simpler.event_times_ns(plan)
             last = times[-1]
             for share in (1, 2, 4, 6, 7):  # In eighths of the run.
                 yield simpler.end_at(plan, max(MS, last * share // 8 // MS * MS))
             if 1 < len(times) <= FEW_STEPS:
                 yield simpler.end_at(plan, max(MS, times[-2]))
 
-        end = simpler.end_of(self.best) // 2 // MS * MS
-        while end > SHORT and self.fails_somewhere(simpler.end_at(self.best, end)):
-            end = end // 2 // MS * MS
-        descend(self.best, earlier, self._fails_anew)
+        end_ns = simpler.end_time_ns(self.best) // 2 // MS * MS
+        while end_ns > HALVING_MIN_NS and self.fails_with_some_seed(
+            simpler.end_at(self.best, end_ns)
+        ):
+            end_ns = end_ns // 2 // MS * MS
+        shrink_greedily(self.best, earlier, self._differs_and_fails)
 
-    def _calm(self) -> None:
-        steady = next(simpler.calmer(self.best), None)
-        if steady is None or self.fails_somewhere(steady):
+    def _reduce_randomness(self) -> None:
+        steady = next(simpler.less_random_variants(self.best), None)
+        if steady is None or self.fails_with_some_seed(steady):
             return
         # Some failures need a fault right after a call, and calls are faster without random delays.
         # So try shifting the faults.
-        shifts = SHIFTS if steps_of(steady) <= FEW_STEPS and simpler.faults_of(steady) else ()
-        if any(self.fails(simpler.shift_faults(steady, shift * MS)) for shift in shifts):
+        shifts = (
+            FAULT_SHIFTS_MS
+            if count_steps(steady) <= FEW_STEPS and simpler.faults_of(steady)
+            else ()
+        )
+        if any(self.fails(simpler.shift_faults(steady, shift_ms * MS)) for shift_ms in shifts):
             return
-        descend(self.best, simpler.calmer, self._fails_anew)
+        shrink_greedily(self.best, simpler.less_random_variants, self._differs_and_fails)
 
     def _drop_nodes(self) -> None:
         # The built-in cluster declares only odd sizes.
         for nodes in range(NODES_MIN, self.best.options.nodes, 2):
-            if self.fails_somewhere(simpler.with_nodes(self.best, nodes)):
+            if self.fails_with_some_seed(simpler.with_nodes(self.best, nodes)):
                 return
 
     def _drop_triggers(self) -> None:
@@ -273,15 +279,15 @@ class Shrinking:
             began = {e.fault: e for e in self._run(self.best).events if isinstance(e, FaultBegan)}
             self.fails(simpler.with_faults(self.best, without_triggers(faults, began)))
 
-    def _name_targets(self) -> None:
+    def _pin_targets(self) -> None:
         faults = simpler.faults_of(self.best)
         simulated = self._run(self.best)
         began = {e.fault: e for e in simulated.events if isinstance(e, FaultBegan)}
-        if self.fails(simpler.with_faults(self.best, certain(faults, began))):
+        if self.fails(simpler.with_faults(self.best, pin_targets(faults, began))):
             return
         if len(faults) <= FEW_STEPS // 3:
-            for number, event in began.items():
-                one = certain(simpler.faults_of(self.best), {number: event})
+            for index, event in began.items():
+                one = pin_targets(simpler.faults_of(self.best), {index: event})
                 self.fails(simpler.with_faults(self.best, one))
 
     def _drop_faults(self) -> None:
@@ -289,17 +295,17 @@ class Shrinking:
 
     def _prefer_kills(self) -> None:
         """Try a kill for each harsher fault, with other seeds too: it changes the random draws."""
-        for number, step in enumerate(simpler.faults_of(self.best)):
+        for index, step in enumerate(simpler.faults_of(self.best)):
             if (kill := as_kill(step.fault)) is not None:
                 faults = list(simpler.faults_of(self.best))
-                faults[number] = replace(step, fault=kill)
-                self.fails_somewhere(simpler.with_faults(self.best, faults))
+                faults[index] = replace(step, fault=kill)
+                self.fails_with_some_seed(simpler.with_faults(self.best, faults))
 
     def _drop_calls(self) -> None:
         self._ddmin(simpler.calls_of, simpler.with_calls)
 
     def _drop_settings(self) -> None:
-        self._ddmin(lambda plan: tuple(plan.world.node.items()), simpler.with_settings)
+        self._ddmin(lambda plan: tuple(plan.simulation.node.items()), simpler.with_settings)
         self._ddmin(lambda plan: tuple(plan.options.workload_options.items()), simpler.with_options)
 
     def _ddmin(
@@ -309,8 +315,10 @@ class Shrinking:
     ) -> None:
         def fails(chosen: tuple[Item, ...]) -> bool:
             # A candidate that drops at least half of the items is worth trying with other seeds.
-            ask = self.fails if len(chosen) * 2 > len(items(self.best)) else self.fails_somewhere
-            return ask(with_items(self.best, chosen))
+            predicate = (
+                self.fails if len(chosen) * 2 > len(items(self.best)) else self.fails_with_some_seed
+            )
+            return predicate(with_items(self.best, chosen))
 
         ddmin(items(self.best), fails)
 
@@ -325,77 +333,77 @@ class Shrinking:
         def shorter(plan: Plan) -> Iterator[Plan]:
             calls = simpler.calls_of(plan)
             faults = simpler.faults_of(plan)
-            for number in reversed(range(len(faults))):
-                yield simpler.with_faults(plan, faults[:number] + faults[number + 1 :])
-            for number in reversed(range(len(calls))):
-                yield simpler.with_calls(plan, calls[:number] + calls[number + 1 :])
+            for index in reversed(range(len(faults))):
+                yield simpler.with_faults(plan, faults[:index] + faults[index + 1 :])
+            for index in reversed(range(len(calls))):
+                yield simpler.with_calls(plan, calls[:index] + calls[index + 1 :])
 
-        self._descend(shorter, self.fails_somewhere)
+        self._shrink_greedily(shorter, self.fails_with_some_seed)
 
-    def _try_few(self) -> None:
+    def _try_small_subsets(self) -> None:
         """Try every plan that keeps just one step (a call or a fault), then every pair, and so on.
 
         This helps when steps can only be dropped together, so that dropping them singly gets stuck.
         """
         calls = simpler.calls_of(self.best)
         faults = simpler.faults_of(self.best)
-        steps: tuple[Timed | ScriptedCall, ...] = (*faults, *calls)
+        steps: tuple[TimedFault | ScriptedCall, ...] = (*faults, *calls)
         for size in range(1, len(steps) - 1):
-            if comb(len(steps), size) > CHOICES_MAX:
+            if comb(len(steps), size) > SUBSETS_MAX:
                 return
             for chosen in combinations(steps, size):
                 plan = simpler.with_calls(self.best, [c for c in chosen if c in calls])
                 plan = simpler.with_faults(plan, [f for f in chosen if f in faults])
-                if self.fails_somewhere(plan):
+                if self.fails_with_some_seed(plan):
                     return
 
     def _simplify_faults(self) -> None:
         def variants(plan: Plan) -> Iterator[Plan]:
             faults = simpler.faults_of(plan)
-            for number, step in enumerate(faults):
+            for index, step in enumerate(faults):
                 for fault in simpler_faults(step.fault):
                     one = replace(step, fault=fault)
-                    yield simpler.with_faults(plan, (*faults[:number], one, *faults[number + 1 :]))
+                    yield simpler.with_faults(plan, (*faults[:index], one, *faults[index + 1 :]))
 
-        self._descend(variants, self.fails)
+        self._shrink_greedily(variants, self.fails)
 
     def _simplify_calls(self) -> None:
         def variants(plan: Plan) -> Iterator[Plan]:
             calls = simpler.calls_of(plan)
-            for number, scripted in enumerate(calls):
+            for index, scripted in enumerate(calls):
                 for call in simpler_calls(scripted.call):
                     one = dataclasses.replace(scripted, call=call)
-                    yield simpler.with_calls(plan, (*calls[:number], one, *calls[number + 1 :]))
+                    yield simpler.with_calls(plan, (*calls[:index], one, *calls[index + 1 :]))
 
-        self._descend(variants, self.fails)
-        self.fails(simpler.plain_names(self.best))
+        self._shrink_greedily(variants, self.fails)
+        self.fails(simpler.normalize_names(self.best))
 
-    def _shorten(self) -> None:
-        number = 0
-        while number < len(times := simpler.moments(self.best)):
-            gap = times[number] - (times[number - 1] if number else 0)
+    def _shorten_gaps(self) -> None:
+        index = 0
+        while index < len(times := simpler.event_times_ns(self.best)):
+            gap_ns = times[index] - (times[index - 1] if index else 0)
             # The first step waits for an election, which may come earlier with another seed.
-            fails = self.fails if number else self.fails_somewhere
-            parts = (gap * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
+            fails = self.fails if index else self.fails_with_some_seed
+            parts = (gap_ns * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
             for shorter in (10 * MS, 100 * MS, 1000 * MS, *parts):
-                if 0 < shorter < gap and fails(simpler.nearer(self.best, number, shorter)):
+                if 0 < shorter < gap_ns and fails(simpler.shorten_gap(self.best, index, shorter)):
                     break
-            number += 1
+            index += 1
 
-    def _round(self) -> None:
+    def _round_times(self) -> None:
         """Round the times of calls and faults, wherever the run still fails afterwards."""
         if any(
             self.fails(simpler.round_times(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)
         ):
             return
-        number = 0
-        while number < len(simpler.moments(self.best)):
-            for unit in (1000 * MS, 100 * MS, 10 * MS, MS):
-                if self._fails_anew(simpler.postpone(self.best, number, unit)):
+        index = 0
+        while index < len(simpler.event_times_ns(self.best)):
+            for unit_ns in (1000 * MS, 100 * MS, 10 * MS, MS):
+                if self._differs_and_fails(simpler.postpone(self.best, index, unit_ns)):
                     break
-            number += 1
+            index += 1
 
-    def _descend(
+    def _shrink_greedily(
         self, variants: Callable[[Plan], Iterator[Plan]], fails: Callable[[Plan], bool]
     ) -> None:
         """Replace ``self.best`` by its first variant that fails, and repeat until none fails.
@@ -406,19 +414,19 @@ class Shrinking:
         while any(fails(plan) for plan in variants(self.best)):
             pass
 
-    def _fails_anew(self, plan: Plan) -> bool:
-        return _key(plan) != _key(self.best) and self.fails(plan)
+    def _differs_and_fails(self, plan: Plan) -> bool:
+        return _cache_key(plan) != _cache_key(self.best) and self.fails(plan)
 
 
-def steps_of(plan: Plan) -> int:
+def count_steps(plan: Plan) -> int:
     """Return the number of faults and operations."""
     return len(simpler.faults_of(plan)) + len(simpler.calls_of(plan))
 
 
-def story_of(plan: Plan) -> tuple[str, ...]:
+def describe_steps(plan: Plan) -> tuple[str, ...]:
     """Describe the faults and calls of ``plan`` in words, one per line, in order of time."""
     lines: list[tuple[int, str]] = [
-        (step.at_ns, f"{step.fault.describe()}{_lasting(step.duration_ns)}")
+        (step.at_ns, f"{step.fault.describe()}{_describe_duration(step.duration_ns)}")
         for step in simpler.faults_of(plan)
     ]
     lines += [
@@ -427,7 +435,7 @@ def story_of(plan: Plan) -> tuple[str, ...]:
     return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(lines, key=lambda t: t[0]))
 
 
-def _lasting(duration_ns: int) -> str:
+def _describe_duration(duration_ns: int) -> str:
     return f" for {_seconds(duration_ns)} s" if duration_ns else ""
 
 
@@ -435,5 +443,5 @@ def _seconds(time_ns: int) -> str:
     return f"{time_ns / 1e9:g}"
 
 
-def _key(plan: Plan) -> bytes:
-    return msgspec.json.encode((plan.options, plan.schedule, plan.world, plan.script))
+def _cache_key(plan: Plan) -> bytes:
+    return msgspec.json.encode((plan.options, plan.schedule, plan.simulation, plan.script))

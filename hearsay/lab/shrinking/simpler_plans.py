@@ -16,27 +16,27 @@ from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (
     kind_of,
 )
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.shrinking.simplification import retarget
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, ClusterOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 
-QUICKLY: Final = 10 * SECOND
+SHORT_SETTLE_NS: Final = 10 * SECOND
 """A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
 
-VALUES: Final = ("value", "expected", "replacement", "element")
+VALUE_FIELDS: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
 
 
-def faults_of(plan: Plan) -> tuple[Timed, ...]:
+def faults_of(plan: Plan) -> tuple[TimedFault, ...]:
     """Return the faults, without the healing at the end."""
     return plan.schedule.steps[:-1]
 
@@ -50,7 +50,7 @@ def calls_of(plan: Plan) -> tuple[ScriptedCall, ...]:
     return script_of(plan).calls
 
 
-def end_of(plan: Plan) -> int:
+def end_time_ns(plan: Plan) -> int:
     """Return when the run's main phase ends and healing begins, in nanoseconds."""
     return round(plan.options.time_s * 1e9)
 
@@ -58,20 +58,20 @@ def end_of(plan: Plan) -> int:
 # --- scripts -------------------------------------------------------------------------------
 
 
-def scripts(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
+def scripted_variants(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
     """Yield variants of ``plan`` in which clients make a fixed list of calls, the simplest first.
 
     The argument ``calls`` lists what the clients did when ``plan`` ran. The variants differ in how
     long they wait for the cluster to settle, and in whether the final reads are left out, taken
     from the list, or made anew.
     """
-    end = end_of(plan)
-    main = tuple(call for call in calls if call.at_ns < end)
+    end_ns = end_time_ns(plan)
+    main = tuple(call for call in calls if call.at_ns < end_ns)
     last = max((call.at_ns for call in calls), default=0)
-    for settle_max in (QUICKLY, SETTLE_MAX):
+    for settle_max in (SHORT_SETTLE_NS, SETTLE_MAX):
         for chosen, final_reads in ((main, False), (calls, False), (main, True)):
             script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
-            longer = max(end, last + MS) if chosen is calls else end
+            longer = max(end_ns, last + MS) if chosen is calls else end_ns
             options = replace(plan.options, time_s=longer / 1e9)
             yield dataclasses.replace(plan, options=options, script=script)
 
@@ -81,7 +81,7 @@ def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
     return dataclasses.replace(plan, script=script)
 
 
-def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
+def with_faults(plan: Plan, faults: Iterable[TimedFault]) -> Plan:
     """Replace the plan's faults; healing follows once the run time and all faults are over."""
     chosen = tuple(faults)
     last = max((step.end_ns for step in chosen), default=0)
@@ -89,7 +89,7 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
     return dataclasses.replace(
         plan,
         options=replace(plan.options, faults=kinds),
-        schedule=Schedule(steps=(*chosen, heal_at(max(last, end_of(plan))))),
+        schedule=Schedule(steps=(*chosen, heal_at(max(last, end_time_ns(plan))))),
     )
 
 
@@ -98,13 +98,13 @@ def with_seed(plan: Plan, seed: int) -> Plan:
     return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
 
 
-def _with_world(plan: Plan, **changes: Any) -> Plan:
-    return dataclasses.replace(plan, world=dataclasses.replace(plan.world, **changes))
+def _with_simulation(plan: Plan, **changes: Any) -> Plan:
+    return dataclasses.replace(plan, simulation=dataclasses.replace(plan.simulation, **changes))
 
 
-def is_possible(plan: Plan) -> bool:
+def has_valid_settings(plan: Plan) -> bool:
     """Return whether the plan's node settings form a valid ``NodeConfig``."""
-    settings: dict[str, Any] = dict(plan.world.node)
+    settings: dict[str, Any] = dict(plan.simulation.node)
     try:
         NodeConfig(id=names.NodeId("n0"), members=(names.NodeId("n0"),), **settings)
     except ValueError:
@@ -114,7 +114,7 @@ def is_possible(plan: Plan) -> bool:
 
 def with_settings(plan: Plan, settings: Iterable[tuple[str, int | str | None]]) -> Plan:
     """Return the plan with only these node settings; every other setting has its default."""
-    return _with_world(plan, node=dict(settings))
+    return _with_simulation(plan, node=dict(settings))
 
 
 def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
@@ -125,19 +125,19 @@ def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
 # --- time ----------------------------------------------------------------------------------
 
 
-def end_at(plan: Plan, end: int) -> Plan:
-    """End the plan at ``end`` ns: drop later calls and faults, and cut active faults short."""
+def end_at(plan: Plan, end_ns: int) -> Plan:
+    """End the plan at ``end_ns`` ns: drop later calls and faults, and cut active faults short."""
     faults = [
-        replace(step, duration_ns=Nanos(min(step.duration_ns, end - step.at_ns)))
+        replace(step, duration_ns=Nanos(min(step.duration_ns, end_ns - step.at_ns)))
         for step in faults_of(plan)
-        if step.at_ns < end
+        if step.at_ns < end_ns
     ]
-    options = replace(plan.options, time_s=end / 1e9)
-    calls = (call for call in calls_of(plan) if call.at_ns < end)
+    options = replace(plan.options, time_s=end_ns / 1e9)
+    calls = (call for call in calls_of(plan) if call.at_ns < end_ns)
     return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
-def moments(plan: Plan) -> tuple[int, ...]:
+def event_times_ns(plan: Plan) -> tuple[int, ...]:
     """Return the sorted, distinct times at which a call starts, or a fault starts or ends.
 
     The end of the plan's run time is added as the last item; later times are left out.
@@ -145,8 +145,8 @@ def moments(plan: Plan) -> tuple[int, ...]:
     times: set[int] = {call.at_ns for call in calls_of(plan)}
     for step in faults_of(plan):
         times |= {step.at_ns, step.at_ns + step.duration_ns}
-    end = end_of(plan)
-    return tuple(sorted({time for time in times if time < end} | {end}))
+    end_ns = end_time_ns(plan)
+    return tuple(sorted({time for time in times if time < end_ns} | {end_ns}))
 
 
 def retime(plan: Plan, move: Callable[[int], int]) -> Plan:
@@ -154,43 +154,43 @@ def retime(plan: Plan, move: Callable[[int], int]) -> Plan:
     calls = [dataclasses.replace(call, at_ns=Nanos(move(call.at_ns))) for call in calls_of(plan)]
     faults = []
     for step in faults_of(plan):
-        began, over = move(step.at_ns), move(step.at_ns + step.duration_ns)
-        faults.append(replace(step, at_ns=Nanos(began), duration_ns=Nanos(over - began)))
-    options = replace(plan.options, time_s=max(MS, move(end_of(plan))) / 1e9)
+        began, ended = move(step.at_ns), move(step.at_ns + step.duration_ns)
+        faults.append(replace(step, at_ns=Nanos(began), duration_ns=Nanos(ended - began)))
+    options = replace(plan.options, time_s=max(MS, move(end_time_ns(plan))) / 1e9)
     return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
-def round_times(plan: Plan, unit: int) -> Plan:
-    """Round all times in the plan to a multiple of ``unit`` nanoseconds."""
-    return retime(plan, lambda time: (time + unit // 2) // unit * unit)
+def round_times(plan: Plan, unit_ns: int) -> Plan:
+    """Round all times in the plan to a multiple of ``unit_ns`` nanoseconds."""
+    return retime(plan, lambda time: (time + unit_ns // 2) // unit_ns * unit_ns)
 
 
-def shift_faults(plan: Plan, shift: int) -> Plan:
-    """Move all faults ``shift`` nanoseconds later (earlier if negative); calls stay in place."""
+def shift_faults(plan: Plan, shift_ns: int) -> Plan:
+    """Move all faults ``shift_ns`` nanoseconds later (earlier if negative); calls stay in place."""
     faults = faults_of(plan)
-    by = max(shift, -faults[0].at_ns) if faults else 0
+    by = max(shift_ns, -faults[0].at_ns) if faults else 0
     return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
 
 
-def postpone(plan: Plan, number: int, unit: int) -> Plan:
-    """Return the plan with one of its times rounded up to a multiple of ``unit``.
+def postpone(plan: Plan, index: int, unit_ns: int) -> Plan:
+    """Return the plan with one of its times rounded up to a multiple of ``unit_ns``.
 
-    That time is ``moments(plan)[number]``. Everything after it is delayed by the same amount.
+    That time is ``event_times_ns(plan)[index]``. Everything after it is delayed by the same amount.
     """
-    time_was = moments(plan)[number]
-    missing = -time_was % unit
-    return retime(plan, lambda time: time + missing if time >= time_was else time)
+    old_ns = event_times_ns(plan)[index]
+    delay_ns = -old_ns % unit_ns
+    return retime(plan, lambda time: time + delay_ns if time >= old_ns else time)
 
 
-def nearer(plan: Plan, number: int, gap: int) -> Plan:
-    """Return the plan with the idle time before one of its events shortened to ``gap`` nanoseconds.
+def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
+    """Return the plan with the idle time before one of its events shortened to ``gap_ns`` nanoseconds.
 
-    That event is at ``moments(plan)[number]``. It and all later events move earlier accordingly.
+    That event is at ``event_times_ns(plan)[index]``. It and all later events move earlier accordingly.
     """
-    times = moments(plan)
-    before = times[number - 1] if number else 0
-    saved = times[number] - before - gap
-    return retime(plan, lambda time: time - saved if time >= times[number] else time)
+    times = event_times_ns(plan)
+    before = times[index - 1] if index else 0
+    saved_ns = times[index] - before - gap_ns
+    return retime(plan, lambda time: time - saved_ns if time >= times[index] else time)
 
 
 # --- nodes and clients ---------------------------------------------------------------------
@@ -207,12 +207,12 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
         )
         return Named(tuple(nodes_left))
 
-    def moved(step: Timed) -> Timed:
+    def moved(step: TimedFault) -> TimedFault:
         step = replace(step, fault=retarget(step.fault, renamed))
         return step if step.when is None else replace(step, when=replace(step.when, nodes=()))
 
     options = replace(plan.options, nodes=nodes)
-    fewer = dataclasses.replace(_with_world(plan, nodes=nodes), options=options)
+    fewer = dataclasses.replace(_with_simulation(plan, nodes=nodes), options=options)
     return with_faults(fewer, map(moved, faults_of(plan)))
 
 
@@ -238,68 +238,77 @@ def fewer_workers(plan: Plan) -> Iterator[Plan]:
             yield fewer
 
 
-def plain_names(plan: Plan) -> Plan:
+def normalize_names(plan: Plan) -> Plan:
     """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
     if script_of(plan).final_reads:
         return plan  # They would keep the workload's names, and seem to read what nobody wrote.
     keys: dict[str, str] = {}
     values: dict[int, int] = {}
 
-    def named(call: Any) -> Any:
+    def normalize(call: Any) -> Any:
         changes: dict[str, Any] = {"key": keys.setdefault(call.key, f"k{len(keys)}")}
         for field, value in asdict(call).items():
-            if field in VALUES and isinstance(value, int) and not isinstance(value, bool):
+            if field in VALUE_FIELDS and isinstance(value, int) and not isinstance(value, bool):
                 changes[field] = values.setdefault(value, len(values) + 1)
         if isinstance(call, Txn):
-            changes["micro"] = tuple(named(step) for step in call.micro)
+            changes["micro"] = tuple(normalize(step) for step in call.micro)
         return replace(call, **changes)
 
-    calls = [dataclasses.replace(c, call=named(c.call)) for c in calls_of(plan)]
+    calls = [dataclasses.replace(c, call=normalize(c.call)) for c in calls_of(plan)]
     return with_calls(plan, calls)
 
 
 # --- the world -----------------------------------------------------------------------------
 
-STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
+CONSTANT_NETWORK: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 """A network without randomness, in which every message takes one millisecond."""
 
 
-def calmer(plan: Plan) -> Iterator[Plan]:
+def less_random_variants(plan: Plan) -> Iterator[Plan]:
     """Yield plans with less randomness in links, disks or clocks, or with default client options.
 
     The first plan combines several such changes; each later plan has just one.
     """
-    world, options = plan.world, plan.options
-    calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))
-    usual = RunOptions(seed=0)
-    steady = dataclasses.replace(
+    simulation, options = plan.simulation, plan.options
+    constant = ClusterOptions(
+        nodes=simulation.nodes,
+        node=simulation.node,
+        network=CONSTANT_NETWORK,
+        disk=_constant_disk(simulation),
+    )
+    defaults = RunOptions(seed=0)
+    combined = dataclasses.replace(
         plan,
-        world=calm,
+        simulation=constant,
         options=replace(
-            options, rate_hz=usual.rate_hz, operation_timeout_ms=usual.operation_timeout_ms
+            options, rate_hz=defaults.rate_hz, operation_timeout_ms=defaults.operation_timeout_ms
         ),
     )
     changes: tuple[Mapping[str, Any], ...] = (
-        {"network": STEADY},
-        {"network": dataclasses.replace(world.network, weather=STEADY.weather)},
-        {"network": dataclasses.replace(world.network, jitter=0.0)},
-        {"disk": _steady(world)},
+        {"network": CONSTANT_NETWORK},
+        {
+            "network": dataclasses.replace(
+                simulation.network, link_noise=CONSTANT_NETWORK.link_noise
+            )
+        },
+        {"network": dataclasses.replace(simulation.network, jitter=0.0)},
+        {"disk": _constant_disk(simulation)},
         {"clock": ClockOptions()},
         {"rare": 0.0},
     )
     settings: tuple[Mapping[str, Any], ...] = (
         {"reads": Consistency.LINEARIZABLE.value},
-        {"operation_timeout_ms": usual.operation_timeout_ms},
-        {"rate_hz": usual.rate_hz},
+        {"operation_timeout_ms": defaults.operation_timeout_ms},
+        {"rate_hz": defaults.rate_hz},
     )
-    candidates = [steady]
-    candidates += [_with_world(plan, **change) for change in changes]
+    candidates = [combined]
+    candidates += [_with_simulation(plan, **change) for change in changes]
     candidates += [
         dataclasses.replace(plan, options=replace(options, **change)) for change in settings
     ]
     yield from (candidate for candidate in candidates if candidate != plan)
 
 
-def _steady(world: WorldOptions) -> DiskOptions:
+def _constant_disk(simulation: ClusterOptions) -> DiskOptions:
     """Return a disk on which every sync takes two milliseconds. Crashes affect it as before."""
-    return dataclasses.replace(world.disk, sync_min_ns=2 * MS, sync_max_ns=2 * MS, hiccup=0.0)
+    return dataclasses.replace(simulation.disk, sync_min_ns=2 * MS, sync_max_ns=2 * MS, hiccup=0.0)

@@ -24,37 +24,37 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
 
     Cost: O(n) in the number of events.
     """
-    most = appended = 0
+    peak = appended = 0
     for node in sorted(traces):
-        own: deque[int] | None = None
+        uncommitted: deque[int] | None = None
         for event in traces[node]:
             match event:
                 case RoleChanged(role=role):
-                    own = deque() if role == "leader" else None
+                    uncommitted = deque() if role == "leader" else None
                 case TermAdopted() | Booted():
-                    own = None
-                case Appended(index=index) if own is not None:
-                    own.append(index)
+                    uncommitted = None
+                case Appended(index=index) if uncommitted is not None:
+                    uncommitted.append(index)
                     appended += 1
-                    most = max(most, len(own))
-                    if len(own) > entries_max:
-                        return Invalid((_anomaly(node, event, len(own), entries_max),))
-                case Committed(index=index) if own is not None:
-                    while own and own[0] <= index:
-                        own.popleft()
+                    peak = max(peak, len(uncommitted))
+                    if len(uncommitted) > entries_max:
+                        return Invalid((_anomaly(node, event, len(uncommitted), entries_max),))
+                case Committed(index=index) if uncommitted is not None:
+                    while uncommitted and uncommitted[0] <= index:
+                        uncommitted.popleft()
                 case _:
                     pass
     observed = Observations(used=appended, what="entries appended by leaders")
-    return conclude((), observed, f"longest uncommitted backlog: {most}; limit: {entries_max}")
+    return conclude((), observed, f"longest uncommitted backlog: {peak}; limit: {entries_max}")
 
 
-def _anomaly(node: str, event: Appended, held: int, entries_max: int) -> Anomaly:
+def _anomaly(node: str, event: Appended, backlog: int, entries_max: int) -> Anomaly:
     return Anomaly(
         kind="unbounded backlog",
         source=SOURCE,
         evidence=(),
         explanation=f"{node}, leader of term {event.term}, appended entry {event.index} at"
-        f" {event.at / 1e9:.3f} s, and so held {held} uncommitted entries of its own; its"
+        f" {event.at / 1e9:.3f} s, and so held {backlog} uncommitted entries of its own; its"
         f" configuration allows only {entries_max}",
         at=event.at,
         nodes=(node,),

@@ -15,23 +15,23 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.judging.judge import run_guarded
 from hearsay.lab.simulated.backlog import check_backlog
-from hearsay.lab.simulated.guarantees import promises_of
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.lab.simulated.guarantees import guarantees_of
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
 
-def checks_of_traces(
+def trace_checks(
     events: Sequence[Event],
     traces: Mapping[str, Sequence[NodeEvent]],
-    world: WorldOptions | None,
+    simulation: ClusterOptions | None,
     budget: Budget,
 ) -> dict[str, Callable[[], Verdict]]:
-    """Return the checks by name; ``world`` is ``None`` for a live run, which gets only "raft"."""
+    """Return the checks by name; ``simulation`` is ``None`` for a live run, which gets only "raft"."""
     checks: dict[str, Callable[[], Verdict]] = {
         "raft": partial(check_traces, traces, budget=budget)
     }
-    promises = promises_of(world)
-    if promises.patience is not None:
-        checks["availability"] = partial(check_availability, events, traces, promises.patience)
-    if promises.backlog_max is not None:
-        checks["backlog"] = partial(check_backlog, traces, promises.backlog_max)
+    guarantees = guarantees_of(simulation)
+    if guarantees.time_limits is not None:
+        checks["availability"] = partial(check_availability, events, traces, guarantees.time_limits)
+    if guarantees.backlog_max is not None:
+        checks["backlog"] = partial(check_backlog, traces, guarantees.backlog_max)
     return {name: partial(run_guarded, check) for name, check in checks.items()}

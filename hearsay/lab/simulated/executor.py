@@ -15,9 +15,9 @@ from hearsay.driver.effects import (
     CloseClient,
     Dispatch,
     Effect,
+    ExpediteUndo,
     Finished,
     HealCluster,
-    Hurry,
     Inject,
     OpenClient,
     ProbeConnectivity,
@@ -25,19 +25,24 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.nemesis_steps import NemesisSteps
+from hearsay.driver.nemesis_steps import NemesisRunner
 from hearsay.histories.call import Call, Indeterminate, Outcome
-from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.requests import outcome_of, requests_of
-from hearsay.lab.cluster.settling import disagreement, disconnection, rest, waits
-from hearsay.nemesis.parts import Parts
+from hearsay.lab.cluster.settling import (
+    describe_settled,
+    disconnected_reason,
+    pending_waits,
+    unsettled_reason,
+)
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.trigger import Leads, Occurrence, Restarts, Succession
+from hearsay.nemesis.trigger import BecomesLeader, LeaderTracker, Restarts, TriggerEvent
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     ClientPolicy,
-    Ending,
     Request,
     SessionTimeouts,
 )
@@ -45,14 +50,14 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
-from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Timer
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import StopFlag, Timer
 from hearsay.workloads.base import Workload
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
-LOOK_INTERVAL: Final = Nanos(100_000_000)
+SETTLE_POLL_INTERVAL: Final = Nanos(100_000_000)
 """The interval, in nanoseconds, at which to check whether the cluster has settled."""
-LEADER_INTERVAL: Final = Nanos(5_000_000)
+LEADER_POLL_INTERVAL: Final = Nanos(5_000_000)
 """The interval, in nanoseconds, at which to look who leads, if a fault waits for a new leader."""
 
 _Result = TypeVar("_Result")
@@ -71,7 +76,7 @@ class SimulatedRun:
         driver: Driver,
         cluster: SimulatedCluster,
         workload: Workload,
-        opening: Opened,
+        opening: JournalHeader,
         schedule: Schedule,
         rng: random.Random,
         timeouts: SessionTimeouts,
@@ -88,27 +93,27 @@ class SimulatedRun:
         self._policy = policy
         self._reads = reads
         self._clients: dict[ProcessId, SimulatedClient] = {}
-        self._nemesis = NemesisSteps(
+        self._nemesis = NemesisRunner(
             driver=driver,
-            parts=Parts.of(cluster),
+            parts=Controls.of(cluster),
             schedule=schedule,
             rng=rng,
             now=lambda: self._now,
-            obey=self._tell,
+            apply_effects=self._execute_and_poll,
         )
         self._steps: deque[NemesisStep] = deque()
-        self._awaited = {type(step.when) for step in schedule.steps}
-        self._succession = Succession()
+        self._trigger_types = {type(step.when) for step in schedule.steps}
+        self._leader_tracker = LeaderTracker()
         self._stepping = False
-        self._finished = Goal()
-        self._poll = Timer(self._scheduler, self._polled)
+        self._finished = StopFlag()
+        self._poll_timer = Timer(self._scheduler, self._poll_driver)
 
     def run(self) -> None:
-        self._cluster.on_death = self._node_died
-        self._obey(self._driver.start(self._now))
-        self._polled()
-        if Leads in self._awaited:
-            self._follow_leader(None)
+        self._cluster.on_death = self._on_node_death
+        self._execute(self._driver.start(self._now))
+        self._poll_driver()
+        if BecomesLeader in self._trigger_types:
+            self._poll_leader(None)
         self._scheduler.run(self._finished)
 
     @property
@@ -117,14 +122,14 @@ class SimulatedRun:
 
     # --- effects ---------------------------------------------------------------------
 
-    def _polled(self) -> None:
-        self._obey(self._driver.poll(self._now))
+    def _poll_driver(self) -> None:
+        self._execute(self._driver.poll(self._now))
 
-    def _tell(self, effects: tuple[Effect, ...]) -> None:
-        self._obey(effects)
-        self._polled()
+    def _execute_and_poll(self, effects: tuple[Effect, ...]) -> None:
+        self._execute(effects)
+        self._poll_driver()
 
-    def _obey(self, effects: tuple[Effect, ...]) -> None:
+    def _execute(self, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
             match effect:
                 case WriteEvent(event=event):
@@ -133,22 +138,22 @@ class SimulatedRun:
                     requests = requests_of(call, self._workload.name, self._reads)
                     self._dispatch(process, call, requests)
                 case WaitUntil(time=time):
-                    self._poll.set(time)
-                case OpenClient(process=process, contact=contact):
+                    self._poll_timer.set(time)
+                case OpenClient(process=process, node_index=contact):
                     self._clients[process] = self._cluster.client(
-                        _name(process), contact, self._timeouts, self._policy
+                        _client_id(process), contact, self._timeouts, self._policy
                     )
                 case CloseClient(process=process):
                     del self._clients[process]
-                    self._cluster.close_client(_name(process))
+                    self._cluster.close_client(_client_id(process))
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.append(effect)
-                    self._scheduler.at(self._now, self._take_steps)
-                case Hurry():
+                    self._scheduler.call_at(self._now, self._run_nemesis_steps)
+                case ExpediteUndo():
                     pass  # A simulated node starts at once.
-                case Finished(problem=problem):
+                case Finished(abort_reason=problem):
                     self.problem = problem
-                    self._finished.is_reached = True
+                    self._finished.is_set = True
                 case _:
                     assert_never(effect)
 
@@ -157,30 +162,30 @@ class SimulatedRun:
     def _dispatch(self, process: ProcessId, call: Call, requests: Sequence[Request]) -> None:
         # The call may end at once, and the driver must not hear of that while its effects are still
         # being carried out.  So schedule the call as a separate event.
-        self._scheduler.at(self._now, self._call, (process, call, requests))
+        self._scheduler.call_at(self._now, self._call, (process, call, requests))
 
-    def _call(self, what: tuple[ProcessId, Call, Sequence[Request]]) -> None:
-        process, call, (request, *later) = what
+    def _call(self, args: tuple[ProcessId, Call, Sequence[Request]]) -> None:
+        process, call, (request, *later) = args
         client = self._clients.get(process)
         if client is None:
             return
-        client.call(request, partial(self._completed, process, call, later))
+        client.call(request, partial(self._on_completion, process, call, later))
 
-    def _completed(
-        self, process: ProcessId, call: Call, later: Sequence[Request], ending: Ending
+    def _on_completion(
+        self, process: ProcessId, call: Call, later: Sequence[Request], result: CallOutcome
     ) -> None:
-        if later and isinstance(ending, CallAnswered):
+        if later and isinstance(result, CallAnswered):
             self._dispatch(process, call, later)
             return
         try:
-            outcome: Outcome = outcome_of(call, ending)
+            outcome: Outcome = outcome_of(call, result)
         except Exception as error:  # noqa: BLE001  # The call was executed despite the error.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
-        self._tell(self._driver.record_completion(process, outcome, self._now))
+        self._execute_and_poll(self._driver.record_completion(process, outcome, self._now))
 
     # --- faults ----------------------------------------------------------------------
 
-    def _take_steps(self, _: object) -> None:
+    def _run_nemesis_steps(self, _: object) -> None:
         """Take the steps of the nemesis one after another.
 
         A step may advance virtual time, so the scheduler may call this method again meanwhile.
@@ -190,65 +195,67 @@ class SimulatedRun:
             return
         self._stepping = True
         while self._steps:
-            self._take_step(self._steps.popleft())
+            self._run_nemesis_step(self._steps.popleft())
         self._stepping = False
 
-    def _take_step(self, step: NemesisStep) -> None:
+    def _run_nemesis_step(self, step: NemesisStep) -> None:
         driver = self._driver
         match step:
             case Inject() | Undo() | HealCluster():
-                lives = dict(self._cluster.lives)
-                _run(self._nemesis.take(step))
-                for node, life in self._cluster.lives.items():
-                    if life is not lives[node]:
-                        self._succession.restarted(node)
-                        self._notice(Occurrence(Restarts, node))
+                incarnations = dict(self._cluster.processes)
+                _run_sync(self._nemesis.execute(step))
+                for node, incarnation in self._cluster.processes.items():
+                    if incarnation is not incarnations[node]:
+                        self._leader_tracker.record_restart(node)
+                        self._notify_driver(TriggerEvent(Restarts, node))
             case ProbeConnectivity():
-                problem = disconnection(self._cluster.nodes, self._cluster.statuses())
-                self._tell(driver.record_probe(problem, self._now))
+                problem = disconnected_reason(self._cluster.nodes, self._cluster.statuses())
+                self._execute_and_poll(driver.record_probe(problem, self._now))
             case AwaitSettled(until=until):
-                self._look(until)
+                self._poll_settled(until)
             case _:
                 assert_never(step)
 
-    def _follow_leader(self, _: object) -> None:
-        leader = _run(self._cluster.leader())
-        if leader is not None and self._succession.is_new(leader):
-            self._notice(Occurrence(Leads, leader))
-        self._scheduler.at(self._now + LEADER_INTERVAL, self._follow_leader)
+    def _poll_leader(self, _: object) -> None:
+        leader = _run_sync(self._cluster.leader())
+        if leader is not None and self._leader_tracker.is_new(leader):
+            self._notify_driver(TriggerEvent(BecomesLeader, leader))
+        self._scheduler.call_at(self._now + LEADER_POLL_INTERVAL, self._poll_leader)
 
-    def _notice(self, event: Occurrence) -> None:
-        if self._driver.notice(event, self._now):
-            self._polled()
+    def _notify_driver(self, event: TriggerEvent) -> None:
+        if self._driver.fire_triggers(event, self._now):
+            self._poll_driver()
 
-    def _look(self, until: Nanos) -> None:
+    def _poll_settled(self, until: Nanos) -> None:
         cluster = self._cluster
         statuses = cluster.statuses()
-        problem = disagreement(cluster.nodes, statuses)
+        problem = unsettled_reason(cluster.nodes, statuses)
         if problem is None:
-            settled = self._driver.record_settling(
-                True, rest(statuses[cluster.nodes[0]]), self._now
+            effects = self._driver.record_settling(
+                True, describe_settled(statuses[cluster.nodes[0]]), self._now
             )
         elif self._now >= until:
-            who = waits(cluster.nodes, statuses)
-            settled = self._driver.record_settling(False, problem, self._now, who)
+            pending = pending_waits(cluster.nodes, statuses)
+            effects = self._driver.record_settling(False, problem, self._now, pending)
         else:
-            self._scheduler.at(min(until, self._now + LOOK_INTERVAL), self._look, until)
+            self._scheduler.call_at(
+                min(until, self._now + SETTLE_POLL_INTERVAL), self._poll_settled, until
+            )
             return
-        self._tell(settled)
+        self._execute_and_poll(effects)
 
-    def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
-        self._tell(self._driver.node_died(node, status, last_lines, self._now))
+    def _on_node_death(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
+        self._execute_and_poll(self._driver.record_node_death(node, status, last_lines, self._now))
 
 
-def _name(process: ProcessId) -> ClientId:
+def _client_id(process: ProcessId) -> ClientId:
     return ClientId(f"p{process}")
 
 
-def _run(work: Coroutine[Any, Any, _Result]) -> _Result:
-    """Run ``work`` to completion without an event loop; it must never suspend."""
+def _run_sync(coroutine: Coroutine[Any, Any, _Result]) -> _Result:
+    """Run ``coroutine`` to completion without an event loop; it must never suspend."""
     try:
-        work.send(None)
+        coroutine.send(None)
     except StopIteration as end:
         result: _Result = end.value
         return result

@@ -1,6 +1,6 @@
 """Compute how much time and memory a correct simulated cluster may need, from its configuration.
 
-Checkers need these bounds (``Promises``) as input, since traces do not record them.
+Checkers need these bounds (``Guarantees``) as input, since traces do not record them.
 """
 
 from __future__ import annotations
@@ -10,15 +10,15 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from hearsay.base.names import NodeId
-from hearsay.checker.availability import Patience
+from hearsay.checker.availability import AvailabilityLimits
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
-ROUNDS_MIN: Final = 8
+ELECTION_ROUNDS_MIN: Final = 8
 """The time limit for electing a leader allows for at least this many failed elections."""
-SELDOM: Final = 1e-5
+FALSE_ALARM_PROBABILITY: Final = 1e-5
 """The accepted probability that split votes make a correct cluster miss its election deadline."""
-BACKLOG: Final = 1_000
+FOLLOWER_LAG_MAX: Final = 1_000
 """The number of entries or snapshot parts by which a follower is assumed to lag at most.
 
 A commit may have to wait for a follower to catch up. So the liveness check extends its deadline for
@@ -29,82 +29,84 @@ ENTRY_BYTES_MIN: Final = 32
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Promises:
+class Guarantees:
     """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
 
     Attributes:
-        patience: The time limits for electing a leader, for an isolated leader to step down, and
+        time_limits: The time limits for electing a leader, for an isolated leader to step down, and
             for committing an entry.
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
     """
 
-    patience: Patience | None = None
+    time_limits: AvailabilityLimits | None = None
     backlog_max: int | None = None
 
 
-NONE: Final = Promises()
+NO_GUARANTEES: Final = Guarantees()
 
 
-def promises_of(world: WorldOptions | None) -> Promises:
+def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
     """Return the limits on time and uncommitted entries that a simulated cluster must keep.
 
-    ``world`` is ``None`` for a live cluster, which has no such limits: its machine may be slow.
+    ``simulation`` is ``None`` for a live cluster, which has no such limits: its machine may be slow.
     """
-    if world is None:
-        return NONE
-    node = _node_config(world)
+    if simulation is None:
+        return NO_GUARANTEES
+    node = _node_config(simulation)
     backlog_max = None
-    if "uncommitted_bytes_max" in world.node:
+    if "uncommitted_bytes_max" in simulation.node:
         # Three entries may exceed the byte limit: a leader's first entry, one that is always
         # accepted, and one that changes the membership.
         backlog_max = node.uncommitted_bytes_max // ENTRY_BYTES_MIN + 3
-    return Promises(patience=_patience(world, node), backlog_max=backlog_max)
+    return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
 
 
-def _node_config(world: WorldOptions) -> NodeConfig:
+def _node_config(simulation: ClusterOptions) -> NodeConfig:
     """Return the configuration of the nodes, which differ in nothing but their names."""
-    members = tuple(NodeId(f"n{number}") for number in range(world.nodes))
+    members = tuple(NodeId(f"n{number}") for number in range(simulation.nodes))
     settings: dict[str, Any] = {
-        name: value for name, value in world.node.items() if isinstance(value, int)
+        name: value for name, value in simulation.node.items() if isinstance(value, int)
     }
     return NodeConfig(id=members[0], members=members, **settings)
 
 
-def _patience(world: WorldOptions, node: NodeConfig) -> Patience | None:
-    network, disk = world.network, world.disk
-    if world.rare or disk.hiccup or not network.weather.is_fair or network.priorities:
+def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLimits | None:
+    network, disk = simulation.network, simulation.disk
+    if simulation.rare or disk.hiccup or not network.link_noise.is_zero or network.priorities:
         return None  # Chance alone may delay nodes without any bound.
     # A step is the longest time to deliver a message and sync it to the receiver's disk.
-    step = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
-    timeout = node.election_timeout_max_ns
-    if timeout < 10 * step:
+    step_ns = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
+    timeout_ns = node.election_timeout_max_ns
+    if timeout_ns < 10 * step_ns:
         return None  # Raft needs timeouts much longer than messages take (its paper, section 5.6).
-    rounds = _rounds(world, node)
+    rounds = _election_rounds(simulation, node)
     if rounds is None:
         return None
-    # Before it can commit, a node may have to fetch ``BACKLOG`` entries: two steps per batch.
-    return Patience(
-        elect=rounds * timeout,
-        abdicate=2 * timeout + node.heartbeat_interval_ns,
-        commit=timeout
+    # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per batch.
+    return AvailabilityLimits(
+        election_ns=rounds * timeout_ns,
+        step_down_ns=2 * timeout_ns + node.heartbeat_interval_ns,
+        commit_ns=timeout_ns
         + node.request_timeout_ns
         + node.pull_wait_ns
-        + (20 + 2 * BACKLOG // node.entries_max) * step,
+        + (20 + 2 * FOLLOWER_LAG_MAX // node.entries_max) * step_ns,
     )
 
 
-def _rounds(world: WorldOptions, node: NodeConfig) -> int | None:
+def _election_rounds(simulation: ClusterOptions, node: NodeConfig) -> int | None:
     """Return how many consecutive split votes to tolerate; ``None`` if there is no bound.
 
     Votes are not split if the first candidate's request reaches the others before the election
     timeout of any of them ends.  Reaching them takes a round trip for the pre-vote, a disk sync for
     the candidate's own vote, and one more message for the request.
     """
-    network, disk = world.network, world.disk
-    one_way = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2
-    asking = 3 * one_way + (disk.sync_min_ns + disk.sync_max_ns) / 2
-    drawn_from = node.election_timeout_max_ns - node.election_timeout_min_ns
-    if asking >= drawn_from:
+    network, disk = simulation.network, simulation.disk
+    one_way_ns = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2
+    vote_request_ns = 3 * one_way_ns + (disk.sync_min_ns + disk.sync_max_ns) / 2
+    spread_ns = node.election_timeout_max_ns - node.election_timeout_min_ns
+    if vote_request_ns >= spread_ns:
         return None
-    undivided = (1 - asking / drawn_from) ** (world.nodes - 1)
-    return max(ROUNDS_MIN, math.ceil(math.log(SELDOM) / math.log1p(-undivided)))
+    p_no_split = (1 - vote_request_ns / spread_ns) ** (simulation.nodes - 1)
+    return max(
+        ELECTION_ROUNDS_MIN, math.ceil(math.log(FALSE_ALARM_PROBABILITY) / math.log1p(-p_no_split))
+    )

@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from hearsay.base.files import writing
+from hearsay.base.files import wrap_os_errors
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, combine
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import JournalWriter, write_trace
 from hearsay.judging.asked import checkers_of
-from hearsay.lab.simulated.run import Simulated
-from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.lab.simulated.run import SimulationResult
+from hearsay.library.judged_run import RunResult, analyze_run
 from hearsay.nemesis import schedule as schedules
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.trace_digests import seal
+from hearsay.runs.trace_digests import write_trace_digests
 from hearsay.runs.workload_file import workload_of
 
 
-def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDirectory:
+def write_run(store: RunStore, record: RunRecord, simulated: SimulationResult) -> RunDirectory:
     """Write a finished run to a new directory in ``store``.
 
     Raises:
@@ -28,34 +28,34 @@ def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDi
     """
     run = store.create(record)
     opening, *rest = simulated.events
-    assert isinstance(opening, Opened)
+    assert isinstance(opening, JournalHeader)
     with JournalWriter(run.journal, opening) as journal:
         for event in rest:
             journal.write(event)
-    with writing(run.path):
+    with wrap_os_errors(run.path):
         run.schedule.write_bytes(schedules.encode(simulated.plan.schedule))
         for node, events in simulated.traces.items():
             (run.nodes / node).mkdir()
             write_trace(run.nodes / node / "trace.jsonl", events)
-    seal(run)
+    write_trace_digests(run)
     return run
 
 
-def run_and_judge_simulated(
+def analyze_simulated(
     store: RunStore,
-    simulated: Simulated,
+    simulated: SimulationResult,
     command: str,
     *,
     check_seconds: float,
     keep_valid: bool = False,
     arguments: tuple[str, ...] = (),
     campaign: str = "",
-) -> JudgedRun:
+) -> RunResult:
     """Judge a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
     plan = simulated.plan
     verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
     if isinstance(combine(verdicts.values()), Valid) and not keep_valid:
-        return JudgedRun(
+        return RunResult(
             options=plan.options,
             command=command,
             verdicts=verdicts,
@@ -63,15 +63,15 @@ def run_and_judge_simulated(
             events=simulated.events,
             _checkers=checkers_of(plan.options, workload_of(plan.options, plan.objects)),
         )
-    record = record_of(
+    record = new_record(
         plan.options,
         command,
         arguments,
         0,
-        world=plan.world,
+        simulation=plan.simulation,
         script=plan.script,
         campaign=campaign,
     )
     run = write_run(store, record, simulated)
     budget = Budget(deadline=deadline_after(check_seconds))
-    return judge_run(store, run, budget, objects=plan.objects)
+    return analyze_run(store, run, budget, objects=plan.objects)

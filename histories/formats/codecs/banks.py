@@ -7,21 +7,21 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import Call, Read, Transfer, Txn
-from hearsay.histories.formats.codec import LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
-    NIL,
-    Objects,
-    answered_with,
-    in_words,
-    integer,
-    scalar,
+    NIL_READ,
+    ObjectCodec,
+    decoded_ok,
+    require_int,
+    to_scalar,
+    to_text,
     unused_fields,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members
+from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry
 
 
 @dataclass(frozen=True, slots=True)
-class Banks(Objects):
+class BankCodec(ObjectCodec):
     """The codec of banks: ``:transfer {:from 0 :to 1 :amount 5}``, ``:read`` of ``{0 10, 1 20}``.
 
     Each read becomes a transaction over all accounts that appear in any successful read or transfer
@@ -35,55 +35,57 @@ class Banks(Objects):
     accounts: Mapping[str, Mapping[str, None]] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"transfer", "txn"}), steps=frozenset({"read"}))
-    only_key: ClassVar = ""
+    default_key: ClassVar = ""
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(Banks, self).suited_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        codec = super(BankCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
         accounts: dict[str, dict[str, None]] = {}
         for entry in entries:
             if entry.type != "ok":
                 continue
-            match codec.split(entry):
+            match codec.split_key(entry):
                 case bank, {"from": source, "to": target} if entry.f == "transfer":
                     named = [source, target]
                 case bank, output if entry.f != "transfer":
                     named = [account for account, _ in _balances(output) or ()]
                 case _:
                     continue
-            accounts.setdefault(bank, {}).update(dict.fromkeys(map(in_words, named)))
+            accounts.setdefault(bank, {}).update(dict.fromkeys(map(to_text, named)))
         return replace(codec, accounts=accounts)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if isinstance(call, Transfer):
-            yield from super(Banks, self).answer(call, given, output, entry)
-            yield from unused_fields(given, "from", "to", "amount")
+            yield from super(BankCodec, self).decode_answer(call, argument, output, entry)
+            yield from unused_fields(argument, "from", "to", "amount")
             return
         balances = _balances(output)
         if balances is None:
             yield LeftOut("reads whose answer is not a map or a vector of balances")
             return
         # An account that the answer has twice is read twice, for the checker to report.
-        seen = [(in_words(account), scalar(balance)) for account, balance in balances]
+        seen = [(to_text(account), to_scalar(balance)) for account, balance in balances]
         named = {account for account, _ in seen}
         seen += [(each, None) for each in self.accounts.get(call.key, ()) if each not in named]
         if seen:
             snapshot = Txn(call.key, tuple(Read(account) for account, _ in seen))
-            yield from answered_with(snapshot, *(balance for _, balance in seen))
+            yield from decoded_ok(snapshot, *(balance for _, balance in seen))
         else:
-            yield NIL
+            yield NIL_READ
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f, value:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f, value:
             case "read" | "get", _:
                 return Txn(key, ())
             case "transfer", {"from": source, "to": target, "amount": amount}:
-                return Transfer(key, in_words(source), in_words(target), integer(amount, asked))
+                return Transfer(
+                    key, to_text(source), to_text(target), require_int(amount, invocation)
+                )
             case "transfer", _:
-                raise Unreadable("a transfer needs a map with :from, :to and :amount", asked)
+                raise CodecError("a transfer needs a map with :from, :to and :amount", invocation)
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
 
 def _balances(output: Data) -> list[tuple[Data, Data]] | None:
@@ -98,6 +100,6 @@ def _balances(output: Data) -> list[tuple[Data, Data]] | None:
             if len(pairs) == len(output):
                 return pairs
             is_flat = not any(isinstance(each, list | dict) for each in output)
-            return list(enumerate(output)) if is_flat and not isinstance(output, Members) else None
+            return list(enumerate(output)) if is_flat and not isinstance(output, EdnSet) else None
         case _:
             return None

@@ -19,20 +19,20 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.errors import NotAValue
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.formats.codec import (
-    Exchange,
+    CodecError,
+    Decoded,
+    DecodedOp,
     LeftOut,
-    Reading,
-    Unreadable,
     Vocabulary,
     unknown_field,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members, freeze_data
+from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry, freeze_data
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
-NIL: Final = LeftOut("reads that answered nil")
-REFUSED: Final = LeftOut("calls that answered false, taken as failed")
+NIL_READ: Final = LeftOut("reads that answered nil")
+ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
@@ -50,10 +50,10 @@ class KeyNames:
 
     def of(self, key: Data) -> str:
         """Return the name of ``key``, which is the same at every call."""
-        exact = key if type(key) is int or type(key) is str else (in_edn(key),)
+        exact = key if type(key) is int or type(key) is str else (to_edn(key),)
         name = self._names.get(exact)
         if name is None:
-            name = in_words(key)
+            name = to_text(key)
             while name in self._taken:
                 name += f" ({type(key).__name__})"
             self._taken.add(name)
@@ -62,10 +62,10 @@ class KeyNames:
 
 
 @dataclass(frozen=True, slots=True)
-class Objects:
+class ObjectCodec:
     """The base class of codecs in which each call acts on one object, identified by a key.
 
-    A subclass says what the calls are (``call``), and which answers it understands (``answer``).
+    A subclass says what the calls are (``decode_call``), and which answers it understands (``decode_answer``).
     It passes every other answer on to this class, which names what it cannot use.
 
     Attributes:
@@ -78,99 +78,103 @@ class Objects:
     keys: KeyNames = field(default_factory=KeyNames, compare=False, repr=False)
 
     vocabulary: ClassVar[Vocabulary]
-    only_key: ClassVar[str]
+    default_key: ClassVar[str]
     """The default key, for entries that do not name one."""
-    is_filled_in: ClassVar[bool] = True
+    completion_fills_args: ClassVar[bool] = True
     """True if a completion may supply an argument where its invocation has nil."""
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent, keys=KeyNames())
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        key, given = self.split(asked)
-        if answered is None or answered.type != "ok":
-            yield Exchange(self.call(key, given, asked), outcome_without_answer(answered))
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
+        key, argument = self.split_key(invocation)
+        if completion is None or completion.type != "ok":
+            yield DecodedOp(
+                self.decode_call(key, argument, invocation), outcome_without_answer(completion)
+            )
             return
-        key, output = self.split_answer(key, answered)
-        may_fill = self.is_filled_in and not answered.returned and asked.f not in DELETES
-        if may_fill and not is_status(output) and repeats(output, given):
-            given = output
-        call = self.call(key, given, asked)
-        yield from self.answer(call, given, output, answered)
-        is_delete = isinstance(call, Write) and asked.f in DELETES
-        only_asks = asked.f in READS or isinstance(call, Read | Dequeue | GenerateId)
-        if is_delete or (only_asks and not self.is_repeated(given, output)):
-            yield from unused_argument(given, asked)
+        key, output = self.split_answer(key, completion)
+        may_fill = (
+            self.completion_fills_args and not completion.returned and invocation.f not in DELETES
+        )
+        if may_fill and not is_status(output) and fills_in(output, argument):
+            argument = output
+        call = self.decode_call(key, argument, invocation)
+        yield from self.decode_answer(call, argument, output, completion)
+        is_delete = isinstance(call, Write) and invocation.f in DELETES
+        takes_no_argument = invocation.f in READS or isinstance(call, Read | Dequeue | GenerateId)
+        if is_delete or (takes_no_argument and not self.echoes_argument(argument, output)):
+            yield from unused_argument(argument, invocation)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        """Return the call that the invocation ``asked`` stands for.  Raises Unreadable."""
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        """Return the call that the invocation ``invocation`` stands for.  Raises Unreadable."""
         raise NotImplementedError
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         """Return what a call that ended "ok" stands for; here, a call that returns nothing.
 
-        ``given`` and ``output`` are the values of the invocation and of the completion ``entry``,
+        ``argument`` and ``output`` are the values of the invocation and of the completion ``entry``,
         without their keys.
 
         Raises:
-            Unreadable: The answer has the wrong shape for this kind of call.
+            CodecError: The answer has the wrong shape for this kind of call.
         """
-        if output is False and given is not False:
-            return Exchange(call, Failed("answered false")), REFUSED
-        return Exchange(call, Ok()), *unused_answer(given, output, entry)
+        if output is False and argument is not False:
+            return DecodedOp(call, Failed("answered false")), ANSWERED_FALSE
+        return DecodedOp(call, Ok()), *unused_answer(argument, output, entry)
 
-    def is_repeated(self, given: Data, output: Data) -> bool:
+    def echoes_argument(self, argument: Data, output: Data) -> bool:
         """Return whether the answer of a read says again what its invocation says."""
-        return given == output
+        return argument == output
 
-    def split(self, entry: HistoryEntry) -> tuple[str, Data]:
+    def split_key(self, entry: HistoryEntry) -> tuple[str, Data]:
         """Return the key of an entry, and its value without the key."""
-        if self.keyed and (pair := _pair(entry)) is not None:
+        if self.keyed and (pair := _key_value_pair(entry)) is not None:
             return self.keys.of(pair[0]), pair[1]
-        return self.only_key if entry.key is None else self.keys.of(entry.key), entry.value
+        return self.default_key if entry.key is None else self.keys.of(entry.key), entry.value
 
-    def split_answer(self, key: str, answered: HistoryEntry) -> tuple[str, Data]:
+    def split_answer(self, key: str, completion: HistoryEntry) -> tuple[str, Data]:
         """Split the completion of a call on ``key``; either of the two may lack the key.
 
         Raises:
-            Unreadable: They have different keys.
+            CodecError: They have different keys.
         """
-        other, output = self.split(answered)
-        if key != other and self.only_key not in (key, other):
-            raise Unreadable(
+        other, output = self.split_key(completion)
+        if key != other and self.default_key not in (key, other):
+            raise CodecError(
                 f"has the key {other!r}, but the call that it completes has the key {key!r}",
-                answered,
-                "value" if answered.key is None else "key",
+                completion,
+                "value" if completion.key is None else "key",
             )
-        return other if key == self.only_key else key, output
+        return other if key == self.default_key else key, output
 
-    def unknown(self, asked: HistoryEntry) -> Unreadable:
+    def unknown_function(self, invocation: HistoryEntry) -> CodecError:
         """Return the error for a function that this codec does not have."""
-        return Unreadable(
-            f"{asked.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
-            f"is another name for one of these, use --rename {asked.f or 'NAME'}=NAME",
-            asked,
+        return CodecError(
+            f"{invocation.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
+            f"is another name for one of these, use --rename {invocation.f or 'NAME'}=NAME",
+            invocation,
             "f",
         )
 
 
-def answered_with(call: Call, *values: Value) -> tuple[Reading]:
+def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:
     """Return the one operation in which ``call`` returned ``values``."""
-    return (Exchange(call, Ok(*values)),)
+    return (DecodedOp(call, Ok(*values)),)
 
 
-def unused_answer(given: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
-    """Name the answer ``output``, unless it only says "done" or repeats the argument ``given``."""
+def unused_answer(argument: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Name the answer ``output``, unless it only says "done" or repeats the argument ``argument``."""
     is_done = _is_blank(output, entry) or (is_status(output) and output is not False)
-    if not is_done and not is_same(output, given):
+    if not is_done and not is_same(output, argument):
         yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
-def unused_argument(given: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+def unused_argument(argument: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
     """Name the argument of a call that takes none."""
-    if not _is_blank(given, entry):
+    if not _is_blank(argument, entry):
         yield LeftOut(f"arguments of {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
@@ -193,17 +197,17 @@ def is_status(output: Data) -> bool:
 def is_same(left: Data, right: Data) -> bool:
     """Return whether two values are equal and of the same type; sets have no order."""
     if isinstance(left, list | dict):
-        return left is right or in_edn(left) == in_edn(right)
+        return left is right or to_edn(left) == to_edn(right)
     return type(left) is type(right) and left == right
 
 
-def repeats(output: Data, given: Data) -> bool:
-    """Return whether ``output`` is ``given``, with any values in the place of its nils."""
-    if type(given) is type(output) is list:
-        return len(output) == len(given) and all(map(repeats, output, given))
-    if isinstance(given, dict) and isinstance(output, dict):
-        return all(repeats(output.get(name), item) for name, item in given.items())
-    return given is None or is_same(output, given)
+def fills_in(output: Data, argument: Data) -> bool:
+    """Return whether ``output`` is ``argument``, with any values in the place of its nils."""
+    if type(argument) is type(output) is list:
+        return len(output) == len(argument) and all(map(fills_in, output, argument))
+    if isinstance(argument, dict) and isinstance(output, dict):
+        return all(fills_in(output.get(name), item) for name, item in argument.items())
+    return argument is None or is_same(output, argument)
 
 
 def outcome_without_answer(completion: HistoryEntry | None) -> Failed | Indeterminate:
@@ -225,19 +229,19 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     if calls:
         answers = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
     calls += answers
-    return all(entry.key is None and _pair(entry) is not None for entry in calls) and any(
+    return all(entry.key is None and _key_value_pair(entry) is not None for entry in calls) and any(
         isinstance(entry.value, list) for entry in calls
     )
 
 
-def _pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
+def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
     """Return (key, value) if the entry's value can be read as that.
 
     A compare-and-set must look like ``[key [3 4]]`` or ``[key 3 4]``, because ``[3 4]`` alone has
     no key. A delete, and the invocation of a read, may give just the key.
     """
     match entry.value:
-        case Members() | [None, *_] | bool():
+        case EdnSet() | [None, *_] | bool():
             return None
         case [key, expected, replacement] if entry.f == "cas":
             return key, [expected, replacement]
@@ -257,34 +261,34 @@ def _pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
             return None
 
 
-def scalar(value: Data) -> Scalar:
+def to_scalar(value: Data) -> Scalar:
     """Return ``value`` as one value: a list, set or map is frozen, and not taken apart."""
     if not isinstance(value, list | dict):
         return value
     try:
         return cast("Scalar", freeze_data(value))
-    except NotAValue:  # It holds NaN, or is very deep; its text can still be compared.
-        return in_edn(value)
+    except UnsupportedValue:  # It holds NaN, or is very deep; its text can still be compared.
+        return to_edn(value)
 
 
-def elements(value: Data) -> Value:
+def to_elements(value: Data) -> Value:
     """Return a collection as a tuple, and a single value as it is."""
     match value:
         case list():
             if _SCALARS.issuperset(map(type, value)):
                 return tuple(value)  # type: ignore[arg-type]  # Only scalars, as nearly always.
-            return tuple(map(scalar, value))
+            return tuple(map(to_scalar, value))
         case dict():
-            return tuple(in_edn([key, item]) for key, item in value.items())
+            return tuple(to_edn([key, item]) for key, item in value.items())
         case _:
             return value
 
 
-def in_order(value: Data, entry: HistoryEntry) -> Value:
+def to_ordered_elements(value: Data, entry: HistoryEntry) -> Value:
     """Return what a read of a list saw; nil is the empty list.  Raises Unreadable for a set."""
-    if isinstance(value, Members) and len(value) > 1:
-        raise Unreadable("a read of a list returns a set, which has no order", entry)
-    return () if value is None else elements(value)
+    if isinstance(value, EdnSet) and len(value) > 1:
+        raise CodecError("a read of a list returns a set, which has no order", entry)
+    return () if value is None else to_elements(value)
 
 
 _SCALARS: Final = frozenset({int, str, float, bool, type(None)})
@@ -295,44 +299,44 @@ def is_integer(value: Data) -> TypeGuard[int]:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
-def number(value: Data) -> Data:
+def normalize_number(value: Data) -> Data:
     """Return a whole number as an integer, so that 7.0 is 7; else ``value``."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
-def integer(value: Data, entry: HistoryEntry) -> int:
+def require_int(value: Data, entry: HistoryEntry) -> int:
     """Return ``value``, which must be a whole number.  Raises Unreadable."""
-    if is_integer(whole := number(value)):
+    if is_integer(whole := normalize_number(value)):
         return whole
-    raise Unreadable(f"{in_words(value) or 'nil'!r} is not a whole number", entry)
+    raise CodecError(f"{to_text(value) or 'nil'!r} is not a whole number", entry)
 
 
-def in_words(value: Data) -> str:
+def to_text(value: Data) -> str:
     """Return a value from a history file as plain text: ``[:timeout 3]`` becomes "timeout 3"."""
     match value:
         case None:
             return ""
         case list():
-            return " ".join(filter(None, map(in_words, value)))
+            return " ".join(filter(None, map(to_text, value)))
         case dict():
-            return " ".join(f"{in_words(key)}={in_words(item)}" for key, item in value.items())
+            return " ".join(f"{to_text(key)}={to_text(item)}" for key, item in value.items())
         case _:
             return str(value)
 
 
-def in_edn(value: Data) -> str:
+def to_edn(value: Data) -> str:
     """Return a value as EDN text.  Sets and maps are sorted, so equal values give equal text."""
     match value:
         case None:
             return "nil"
         case bool():
             return "true" if value else "false"
-        case Members():
-            return f"#{{{' '.join(sorted(map(in_edn, value)))}}}"
+        case EdnSet():
+            return f"#{{{' '.join(sorted(map(to_edn, value)))}}}"
         case list():
-            return f"[{' '.join(map(in_edn, value))}]"
+            return f"[{' '.join(map(to_edn, value))}]"
         case dict():
-            pairs = sorted(f"{in_edn(key)} {in_edn(item)}" for key, item in value.items())
+            pairs = sorted(f"{to_edn(key)} {to_edn(item)}" for key, item in value.items())
             return f"{{{', '.join(pairs)}}}"
         case str():
             return json.dumps(value)

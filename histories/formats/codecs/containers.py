@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Add,
     Append,
     Call,
@@ -20,94 +20,94 @@ from hearsay.histories.call import (
     Read,
     Remove,
 )
-from hearsay.histories.formats.codec import Exchange, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import (
-    Objects,
-    answered_with,
-    elements,
-    in_edn,
-    in_order,
+    ObjectCodec,
+    decoded_ok,
     outcome_without_answer,
-    scalar,
+    to_edn,
+    to_elements,
+    to_ordered_elements,
+    to_scalar,
     unused_answer,
     unused_argument,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
 
 @dataclass(frozen=True, slots=True)
-class Sets(Objects):
+class SetCodec(ObjectCodec):
     """The codec of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set.
 
     A read of nil saw the empty set, as in Jepsen.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "add", "remove", "contains"}))
-    only_key: ClassVar = "set"
+    default_key: ClassVar = "set"
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "read" | "get":
                 return Read(key)
             case "add" | "broadcast" | "write" | "insert":
-                return Add(key, scalar(value))
+                return Add(key, to_scalar(value))
             case "remove" | "delete":
-                return Remove(key, scalar(value))
+                return Remove(key, to_scalar(value))
             case "contains":
-                return Contains(key, scalar(value))
+                return Contains(key, to_scalar(value))
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         match call, output:
             case Read(), list() | dict() | None:
-                return answered_with(call, elements(output or []))
+                return decoded_ok(call, to_elements(output or []))
             case Read(), _:
                 # Other tools also call an add "write", so this may be a register's history.
-                raise Unreadable(
-                    f"a read of a set must return a collection, not {in_edn(output)}", entry
+                raise CodecError(
+                    f"a read of a set must return a collection, not {to_edn(output)}", entry
                 )
             case Remove() | Contains(), bool() as was_there:
-                return answered_with(call, was_there)
+                return decoded_ok(call, was_there)
             case Remove(), _:
-                return *answered_with(call, UNTOLD), *unused_answer(given, output, entry)
+                return *decoded_ok(call, UNREPORTED), *unused_answer(argument, output, entry)
             case Contains(), _:
-                raise Unreadable("a :contains must return true or false", entry)
+                raise CodecError("a :contains must return true or false", entry)
             case Add(element=element), False if entry.returned:
-                return answered_with(Contains(call.key, element), True)  # It was there already.
+                return decoded_ok(Contains(call.key, element), True)  # It was there already.
             case _:
-                return super(Sets, self).answer(call, given, output, entry)
+                return super(SetCodec, self).decode_answer(call, argument, output, entry)
 
 
 @dataclass(frozen=True, slots=True)
-class Lists(Objects):
+class ListCodec(ObjectCodec):
     """The codec of lists: ``:append 3``, and ``:read`` of the whole list."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "append"}))
-    only_key: ClassVar = "list"
+    default_key: ClassVar = "list"
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "read" | "get":
                 return Read(key)
             case "append" | "add":
-                return Append(key, scalar(value))
+                return Append(key, to_scalar(value))
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if not isinstance(call, Read):
-            return super(Lists, self).answer(call, given, output, entry)
-        return answered_with(call, in_order(output, entry))
+            return super(ListCodec, self).decode_answer(call, argument, output, entry)
+        return decoded_ok(call, to_ordered_elements(output, entry))
 
 
 @dataclass(frozen=True, slots=True)
-class Queues(Objects):
+class QueueCodec(ObjectCodec):
     """The codec of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
 
     A drain returns all elements that it took.  It stands for one dequeue per element, each of which
@@ -115,17 +115,17 @@ class Queues(Objects):
     that never came out.
 
     Attributes:
-        unseen: The number of elements that never came out of a queue, by the entry number of the
+        never_dequeued: The number of elements that never came out of a queue, by the entry number of the
             invocation of its first drain of unknown outcome.
     """
 
-    unseen: Mapping[int, int] = field(default_factory=dict)
+    never_dequeued: Mapping[int, int] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"enqueue", "dequeue"}))
-    only_key: ClassVar = "queue"
+    default_key: ClassVar = "queue"
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(Queues, self).suited_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        codec = super(QueueCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
         if all(entry.f != "drain" for entry in entries):
             return codec
         calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
@@ -133,57 +133,59 @@ class Queues(Objects):
         for entry in entries:
             if entry.type == "invoke":
                 latest[entry.process] = entry
-            asked = latest.get(entry.process, entry)
-            calls[asked.number] = asked, None if entry.type == "invoke" else entry
-        held: dict[str, Counter[Hashable]] = {}
-        first_open: dict[str, int] = {}
-        for number, (asked, answered) in calls.items():
-            for reading in codec.read(asked, answered):
-                match reading:
-                    case Exchange(Enqueue(key=key, element=element), Ok() | Indeterminate()):
-                        held.setdefault(key, Counter())[identity(element)] += 1
-                    case Exchange(Dequeue(key=key), Ok(values=(taken,))):
-                        held.setdefault(key, Counter())[identity(taken)] -= 1
-                    case Exchange(Dequeue(key=key), Indeterminate()) if asked.f == "drain":
-                        first_open.setdefault(key, number)
+            invocation = latest.get(entry.process, entry)
+            calls[invocation.number] = invocation, None if entry.type == "invoke" else entry
+        queued: dict[str, Counter[Hashable]] = {}
+        first_info_drain: dict[str, int] = {}
+        for number, (invocation, completion) in calls.items():
+            for decoded in codec.read(invocation, completion):
+                match decoded:
+                    case DecodedOp(Enqueue(key=key, element=element), Ok() | Indeterminate()):
+                        queued.setdefault(key, Counter())[value_key(element)] += 1
+                    case DecodedOp(Dequeue(key=key), Ok(values=(taken,))):
+                        queued.setdefault(key, Counter())[value_key(taken)] -= 1
+                    case DecodedOp(Dequeue(key=key), Indeterminate()) if invocation.f == "drain":
+                        first_info_drain.setdefault(key, number)
                     case _:
                         pass
-        unseen = {at: (+held.get(key, Counter())).total() for key, at in first_open.items()}
-        return replace(codec, unseen=unseen)
+        never_dequeued = {
+            at: (+queued.get(key, Counter())).total() for key, at in first_info_drain.items()
+        }
+        return replace(codec, never_dequeued=never_dequeued)
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
-        if asked.f != "drain":
-            yield from super(Queues, self).read(asked, answered)
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+        if invocation.f != "drain":
+            yield from super(QueueCodec, self).read(invocation, completion)
             return
-        key, given = self.split(asked)
-        key, taken = (key, None) if answered is None else self.split_answer(key, answered)
-        is_ok = answered is not None and answered.type == "ok"
-        if answered is not None and is_ok and not isinstance(taken, list | None):
-            raise Unreadable("a drain must return a list of all elements that it took", answered)
+        key, argument = self.split_key(invocation)
+        key, taken = (key, None) if completion is None else self.split_answer(key, completion)
+        is_ok = completion is not None and completion.type == "ok"
+        if completion is not None and is_ok and not isinstance(taken, list | None):
+            raise CodecError("a drain must return a list of all elements that it took", completion)
         if not is_ok:
-            yield from [Exchange(Dequeue(key), outcome_without_answer(answered))] * (
-                self.unseen.get(asked.number) or 1
+            yield from [DecodedOp(Dequeue(key), outcome_without_answer(completion))] * (
+                self.never_dequeued.get(invocation.number) or 1
             )
         elif not taken:
-            yield Exchange(Dequeue(key), Ok())
-        if isinstance(taken, list) and answered is not None and answered.type != "fail":
+            yield DecodedOp(Dequeue(key), Ok())
+        if isinstance(taken, list) and completion is not None and completion.type != "fail":
             # Even a drain of unknown outcome may say what it received before it broke off.
-            yield from (Exchange(Dequeue(key), Ok(scalar(element))) for element in taken)
-        if given != taken:
-            yield from unused_argument(given, asked)
+            yield from (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in taken)
+        if argument != taken:
+            yield from unused_argument(argument, invocation)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "enqueue" | "push" | "insert" | "offer":
-                return Enqueue(key, scalar(value))
+                return Enqueue(key, to_scalar(value))
             case "dequeue" | "pop" | "poll" | "delete-min":
                 return Dequeue(key)
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if isinstance(call, Dequeue) and output is not None:
-            return answered_with(call, scalar(output))
-        return super(Queues, self).answer(call, given, output, entry)
+            return decoded_ok(call, to_scalar(output))
+        return super(QueueCodec, self).decode_answer(call, argument, output, entry)

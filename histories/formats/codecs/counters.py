@@ -8,29 +8,29 @@ from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
-    NIL,
-    Objects,
-    answered_with,
-    in_words,
-    integer,
+    NIL_READ,
+    ObjectCodec,
+    decoded_ok,
     is_integer,
-    number,
-    scalar,
+    normalize_number,
+    require_int,
+    to_scalar,
+    to_text,
     unused_argument,
     unused_fields,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
-_TELL_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
-NO_SUM: Final = LeftOut("reads whose answer is not a number")
+_RETURN_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
+NON_NUMERIC_READ: Final = LeftOut("reads whose answer is not a number")
 _DIGITS: Final = re.compile(r"-?[0-9]{1,18}")
 _TOKENS: Final = ("fence", "token", "fencing-token")
 
 
 @dataclass(frozen=True, slots=True)
-class Counters(Objects):
+class CounterCodec(ObjectCodec):
     """The codec of counters: ``:add 3``, ``:increment``, ``:decrement``, and ``:read`` of the sum.
 
     A read may return the sums of several counters at once, ``{:x 1, :y 0}``.
@@ -39,51 +39,61 @@ class Counters(Objects):
     vocabulary: ClassVar = Vocabulary(
         frozenset({"read", "increment", "txn"}), steps=frozenset({"read"})
     )
-    only_key: ClassVar = "counter"
-    is_filled_in: ClassVar = False
+    default_key: ClassVar = "counter"
+    completion_fills_args: ClassVar = False
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
-        tells_sums = asked.f in _TELL_SUMS or (asked.f == "add" and asked.value is None)
-        match answered:
-            case HistoryEntry(type="ok", value=dict() as sums) if tells_sums:
-                reads = tuple(Read(in_words(key)) for key in sums)
-                yield Exchange(Txn("", reads), Ok(*map(scalar, map(number, sums.values()))))
-                named = asked.value if isinstance(asked.value, list | dict) else [asked.value]
-                if not {read.key for read in reads}.issuperset(map(in_words, named)):
-                    yield from unused_argument(asked.value, asked)
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+        returns_sums = invocation.f in _RETURN_SUMS or (
+            invocation.f == "add" and invocation.value is None
+        )
+        match completion:
+            case HistoryEntry(type="ok", value=dict() as sums) if returns_sums:
+                reads = tuple(Read(to_text(key)) for key in sums)
+                yield DecodedOp(
+                    Txn("", reads), Ok(*map(to_scalar, map(normalize_number, sums.values())))
+                )
+                named = (
+                    invocation.value
+                    if isinstance(invocation.value, list | dict)
+                    else [invocation.value]
+                )
+                if not {read.key for read in reads}.issuperset(map(to_text, named)):
+                    yield from unused_argument(invocation.value, invocation)
             case _:
-                yield from super(Counters, self).read(asked, answered)
+                yield from super(CounterCodec, self).read(invocation, completion)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "read" | "get":
                 return Read(key)
             case "add" | "increment" | "inc":
-                return Increment(key, 1 if value is None else integer(value, asked))
+                return Increment(key, 1 if value is None else require_int(value, invocation))
             case "decrement" | "dec":
-                return Increment(key, -1 if value is None else -integer(value, asked))
+                return Increment(key, -1 if value is None else -require_int(value, invocation))
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if isinstance(call, Read) and isinstance(output, str) and _DIGITS.fullmatch(output):
             output = int(output)  # Stores such as Redis answer with a text.
         is_number = is_integer(output) or isinstance(output, float)
         # If an increment has an amount, the answer normally repeats it: it is not the sum.
-        if is_number and (isinstance(call, Read) or given is None):
-            return answered_with(call, scalar(number(output)))
+        if is_number and (isinstance(call, Read) or argument is None):
+            return decoded_ok(call, to_scalar(normalize_number(output)))
         if isinstance(call, Increment):
-            return super(Counters, self).answer(call, number(given), number(output), entry)
+            return super(CounterCodec, self).decode_answer(
+                call, normalize_number(argument), normalize_number(output), entry
+            )
         if output is None:
             # To leave out a final read would hide that the whole counter is gone.
-            return answered_with(call, None) if self.nil_is_absent or entry.final else (NIL,)
-        return (NO_SUM,)
+            return decoded_ok(call, None) if self.nil_is_absent or entry.final else (NIL_READ,)
+        return (NON_NUMERIC_READ,)
 
 
 @dataclass(frozen=True, slots=True)
-class Locks(Objects):
+class LockCodec(ObjectCodec):
     """The codec of lock tests: a process calls ``:acquire``, owns the lock, calls ``:release``.
 
     If the invocation's value is a positive integer, it is the number of permits. An acquisition may
@@ -91,51 +101,51 @@ class Locks(Objects):
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"acquire", "release"}))
-    only_key: ClassVar = "lock"
-    is_filled_in: ClassVar = False
+    default_key: ClassVar = "lock"
+    completion_fills_args: ClassVar = False
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         permits = value if is_integer(value) and value > 0 else 1
-        match asked.f:
+        match invocation.f:
             case "acquire" | "lock":
-                return Acquire(key, asked.process, permits)
+                return Acquire(key, invocation.process, permits)
             case "release" | "unlock":
-                return Release(key, asked.process, permits)
+                return Release(key, invocation.process, permits)
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         assert isinstance(call, Acquire | Release), "a lock has only these calls"
         match output:
             case dict() if isinstance(call, Acquire):
                 tokens = [name for name in _TOKENS if is_integer(output.get(name))][:1]
-                yield from answered_with(call, *(scalar(output[name]) for name in tokens))
+                yield from decoded_ok(call, *(to_scalar(output[name]) for name in tokens))
                 yield from unused_fields(output, *tokens)
-            case _ if isinstance(call, Acquire) and given is None and is_integer(output):
-                yield from answered_with(call, output)
+            case _ if isinstance(call, Acquire) and argument is None and is_integer(output):
+                yield from decoded_ok(call, output)
             case _:
-                yield from super(Locks, self).answer(call, given, output, entry)
-        if given != call.permits:
-            yield from unused_argument(given, entry)
+                yield from super(LockCodec, self).decode_answer(call, argument, output, entry)
+        if argument != call.permits:
+            yield from unused_argument(argument, entry)
 
 
 @dataclass(frozen=True, slots=True)
-class Identifiers(Objects):
+class UniqueIdCodec(ObjectCodec):
     """The codec of unique-ID tests, in which each ``:generate`` call returns a new identifier."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"generate-id"}))
-    only_key: ClassVar = "ids"
+    default_key: ClassVar = "ids"
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        if asked.f not in ("generate", "generate-id"):
-            raise self.unknown(asked)
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        if invocation.f not in ("generate", "generate-id"):
+            raise self.unknown_function(invocation)
         return GenerateId(key)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if output is None or output is False:
-            raise Unreadable("a generate call must return the new identifier", entry)
-        return answered_with(call, scalar(output))
+            raise CodecError("a generate call must return the new identifier", entry)
+        return decoded_ok(call, to_scalar(output))

@@ -7,14 +7,14 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codec import Reading, Vocabulary
-from hearsay.histories.formats.codecs.base import Objects, answered_with, scalar, unused_fields
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.formats.codec import Decoded, Vocabulary
+from hearsay.histories.formats.codecs.base import ObjectCodec, decoded_ok, to_scalar, unused_fields
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 
 @dataclass(frozen=True, slots=True)
-class Echoes(Objects):
+class EchoCodec(ObjectCodec):
     """The codec of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
 
     An echo is read as a transaction that writes its value and reads it back.  A file may also
@@ -22,23 +22,23 @@ class Echoes(Objects):
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"read", "write"}))
-    only_key: ClassVar = "echo"
-    is_filled_in: ClassVar = False
+    default_key: ClassVar = "echo"
+    completion_fills_args: ClassVar = False
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        if asked.f == "txn":
-            return replace(REGISTERS, keys=self.keys).read(asked, answered)
-        return super(Echoes, self).read(asked, answered)
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
+        if invocation.f == "txn":
+            return replace(REGISTER_TXNS, keys=self.keys).read(invocation, completion)
+        return super(EchoCodec, self).read(invocation, completion)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        if asked.f != "echo":
-            raise self.unknown(asked)
-        return Txn(key, (Write(key, scalar(value)), Read(key)))
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        if invocation.f != "echo":
+            raise self.unknown_function(invocation)
+        return Txn(key, (Write(key, to_scalar(value)), Read(key)))
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
-        if isinstance(output, dict) and "echo" in output and output != given:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
+        if isinstance(output, dict) and "echo" in output and output != argument:
             extra = unused_fields(output, "echo", "type", "msg_id", "in_reply_to")
-            return *answered_with(call, scalar(output["echo"])), *extra
-        return answered_with(call, scalar(output))
+            return *decoded_ok(call, to_scalar(output["echo"])), *extra
+        return decoded_ok(call, to_scalar(output))

@@ -9,27 +9,27 @@ from typing import ClassVar, Final, Self
 from msgspec import structs
 
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
-    in_edn,
-    in_words,
     is_integer,
     outcome_without_answer,
-    scalar,
+    to_edn,
+    to_scalar,
+    to_text,
     unused_argument,
 )
-from hearsay.histories.formats.codecs.transactions import STORE
+from hearsay.histories.formats.codecs.transactions import DEFAULT_STORE
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
-_OFFSETS: Final = ("commit", "list-committed")
+_OFFSET_STEPS: Final = ("commit", "list-committed")
 _SEEK: Final = "seek-to-beginning?"
 
 
 @dataclass(frozen=True, slots=True)
-class OffsetLogs:
+class KafkaCodec:
     """The codec of transactions that send messages to logs and poll them.
 
         [[:send k 7]     [:poll]]
@@ -52,72 +52,80 @@ class OffsetLogs:
     starts: Mapping[int, Mapping[str, int | None]] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(
-        frozenset({"txn"}), steps=frozenset({"send", "poll", *_OFFSETS}), fields=frozenset({_SEEK})
+        frozenset({"txn"}),
+        steps=frozenset({"send", "poll", *_OFFSET_STEPS}),
+        fields=frozenset({_SEEK}),
     )
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
         consumers: dict[int, dict[str, int | None]] = {}
         subscribed: set[int] = set()
         starts: dict[int, Mapping[str, int | None]] = {}
         for entry in entries:
-            at = consumers.setdefault(entry.process, {})
+            positions = consumers.setdefault(entry.process, {})
             if entry.record and entry.record.get(_SEEK):
-                at.update(dict.fromkeys(at))
+                positions.update(dict.fromkeys(positions))
             match entry:
                 case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
                     # After a call of unknown outcome, the consumer may not read the new logs.
-                    kept = [log for log in map(in_words, logs) if log in at or entry.type == "ok"]
-                    consumers[entry.process] = {log: at.get(log) for log in kept}
+                    kept = [
+                        log for log in map(to_text, logs) if log in positions or entry.type == "ok"
+                    ]
+                    consumers[entry.process] = {log: positions.get(log) for log in kept}
                     subscribed.discard(entry.process)
                 case HistoryEntry(f="subscribe"):
                     subscribed.add(entry.process)
-                    at.clear()
+                    positions.clear()
                     if entry.type == "ok" and isinstance(entry.value, list):
-                        at.update(dict.fromkeys(map(in_words, entry.value)))
+                        positions.update(dict.fromkeys(map(to_text, entry.value)))
                 case HistoryEntry(type="ok" | "fail" | "info") if entry.f not in _CONTROL:
-                    starts[entry.number] = dict(at)
+                    starts[entry.number] = dict(positions)
                     # A consumer whose transaction does not commit goes back to where it was.
                     if entry.type == "ok" and entry.process not in subscribed:
-                        at.update(_ends(entry))
+                        positions.update(_next_offsets(entry))
                 case _:
                     pass
         return replace(self, starts=starts)
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
-        if asked.f in _CONTROL:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+        if invocation.f in _CONTROL:
             return
-        ended = answered is not None and answered.value is not None
-        entry = answered if ended and answered is not None else asked
-        if any(step[0] in _OFFSETS for step in _steps(entry)):
-            yield _of_offsets(entry, answered)
+        is_completion = completion is not None and completion.value is not None
+        entry = completion if is_completion and completion is not None else invocation
+        if any(step[0] in _OFFSET_STEPS for step in _steps(entry)):
+            yield _decode_offset_txn(entry, completion)
             return
-        sends = [_sent(step, ended=ended) for step in _steps(entry) if step[0] == "send"]
+        sends = [
+            _decode_send(step, is_completion=is_completion)
+            for step in _steps(entry)
+            if step[0] == "send"
+        ]
         starts = dict(self.starts.get(entry.number, {}))
         polls: list[Poll] = []
         seen: list[Value] = []
-        for log, messages in _polled(entry):
+        for log, messages in _polled_messages(entry):
             polls.append(Poll(log, starts.pop(log, None)))
-            seen.append(tuple(scalar(part) for message in messages for part in message))
+            seen.append(tuple(to_scalar(part) for message in messages for part in message))
         steps = tuple(send for send, _ in sends)
         offsets = [offset for _, offset in sends]
-        if answered is not None and answered.type == "ok":
+        if completion is not None and completion.type == "ok":
             if not polls and any(step[0] == "poll" for step in _steps(entry)):
                 # The consumer got nothing from any of the logs that it reads.
                 polls = [Poll(log, start) for log, start in starts.items()]
                 seen = [()] * len(polls)
-            yield Exchange(Txn(STORE, (*steps, *polls)), Ok(*offsets, *seen))
-            if asked.value is not None and asked is not answered:
-                yield from _not_repeated(asked, entry, steps)
+            yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), Ok(*offsets, *seen))
+            if invocation.value is not None and invocation is not completion:
+                yield from _missing_from_completion(invocation, entry, steps)
             return
-        outcome = outcome_without_answer(answered)
+        outcome = outcome_without_answer(completion)
         if polls or any(offset is not None for offset in offsets):
             outcome = structs.replace(outcome, partial=(*offsets, *seen))
-        yield Exchange(Txn(STORE, (*steps, *polls)), outcome)
+        yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), outcome)
 
 
 @dataclass(frozen=True, slots=True)
-class RawLogs(OffsetLogs):
+class LogCodec(KafkaCodec):
     """The codec for histories of Hearsay's ``log`` workload.
 
     The base class parses sends and polls, which refer to offsets in a log. This class adds
@@ -141,85 +149,85 @@ def _steps(entry: HistoryEntry) -> list[list[Data]]:
         case None | dict() if entry.f == "poll":
             known = [["poll", entry.value]]
         case _:
-            raise Unreadable("a transaction needs steps like [[:send key message] [:poll]]", entry)
+            raise CodecError("a transaction needs steps like [[:send key message] [:poll]]", entry)
     for step in known:
-        if step[0] != "poll" and (step[0] not in ("send", *_OFFSETS) or len(step) != 3):
-            raise Unreadable(
-                f"{in_edn(step)[:60]} is not a possible step; use [:send key message] or [:poll]",
+        if step[0] != "poll" and (step[0] not in ("send", *_OFFSET_STEPS) or len(step) != 3):
+            raise CodecError(
+                f"{to_edn(step)[:60]} is not a possible step; use [:send key message] or [:poll]",
                 entry,
             )
     return known
 
 
-def _of_offsets(entry: HistoryEntry, answered: HistoryEntry | None) -> Exchange:
+def _decode_offset_txn(entry: HistoryEntry, completion: HistoryEntry | None) -> DecodedOp:
     """Convert a transaction that commits or lists offsets."""
     steps: list[Commit | ListCommitted] = []
     listed: list[Value] = []
     for step in _steps(entry):
         match step:
             case ["commit", log, offset] if is_integer(offset):
-                steps.append(Commit(in_words(log), offset))
+                steps.append(Commit(to_text(log), offset))
             case ["list-committed", log, offset] if offset is None or is_integer(offset):
-                steps.append(ListCommitted(in_words(log)))
+                steps.append(ListCommitted(to_text(log)))
                 listed.append(offset)
             case _:
-                raise Unreadable(
-                    f"{in_edn(step)[:60]} is not possible here; a transaction on committed offsets"
+                raise CodecError(
+                    f"{to_edn(step)[:60]} is not possible here; a transaction on committed offsets"
                     " has only [:commit key offset] and [:list-committed key offset]",
                     entry,
                 )
-    is_ok = answered is not None and answered.type == "ok"
-    outcome = Ok(*listed) if is_ok else outcome_without_answer(answered)
-    return Exchange(Txn(STORE, tuple(steps)), outcome)
+    is_ok = completion is not None and completion.type == "ok"
+    outcome = Ok(*listed) if is_ok else outcome_without_answer(completion)
+    return DecodedOp(Txn(DEFAULT_STORE, tuple(steps)), outcome)
 
 
-def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
+def _decode_send(step: list[Data], *, is_completion: bool) -> tuple[Send, int | None]:
     """Convert a ``:send`` step to (``Send``, offset); the offset is ``None`` if unknown."""
     match step[2]:
-        case [None | int() as offset, message] if ended:
-            return Send(in_words(step[1]), scalar(message)), offset
+        case [None | int() as offset, message] if is_completion:
+            return Send(to_text(step[1]), to_scalar(message)), offset
         case message:
-            return Send(in_words(step[1]), scalar(message)), None
+            return Send(to_text(step[1]), to_scalar(message)), None
 
 
-def _not_repeated(
-    asked: HistoryEntry, answered: HistoryEntry, sent: Sequence[Send]
+def _missing_from_completion(
+    invocation: HistoryEntry, completion: HistoryEntry, sent: Sequence[Send]
 ) -> Iterator[LeftOut]:
     """Name the parts of an invocation that its completion, which is what counts, does not have."""
-    for step in _steps(asked):
-        if step[0] == "send" and _sent(step, ended=False)[0] not in sent:
+    for step in _steps(invocation):
+        if step[0] == "send" and _decode_send(step, is_completion=False)[0] not in sent:
             yield LeftOut("sends that their :ok does not repeat")
-        elif step[0] == "poll" and any(step[1:]) and step not in _steps(answered):
-            yield from unused_argument(step[1:], asked)
+        elif step[0] == "poll" and any(step[1:]) and step not in _steps(completion):
+            yield from unused_argument(step[1:], invocation)
 
 
-def _ends(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
+def _next_offsets(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
     """Yield (log, offset just past the last polled message) for each log that ``entry`` polled."""
     try:
-        polled = list(_polled(entry))
-    except Unreadable:
+        polled = list(_polled_messages(entry))
+    except CodecError:
         return  # ``read`` will raise the same error.
     for log, messages in polled:
         if messages and is_integer(messages[-1][0]):
             yield log, messages[-1][0] + 1
 
 
-def _polled(entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
+def _polled_messages(entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
     """Yield the key of each log that ``entry`` polled, with its ``[offset message]`` pairs."""
     for step in _steps(entry):
         if step[0] == "poll":
-            yield from _of_poll(step, entry)
+            yield from _decode_poll(step, entry)
 
 
-def _of_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
+def _decode_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
     match step[1:]:
         case [] | [None]:
             return
         case [dict() as logs]:
             for log, messages in logs.items():
-                yield in_words(log), _messages(messages, entry)
+                yield to_text(log), _messages(messages, entry)
         case _:
-            raise Unreadable("a poll must return a map, {key [[offset message] ...]}", entry)
+            raise CodecError("a poll must return a map, {key [[offset message] ...]}", entry)
 
 
 def _messages(output: Data, entry: HistoryEntry) -> list[list[Data]]:
@@ -227,4 +235,4 @@ def _messages(output: Data, entry: HistoryEntry) -> list[list[Data]]:
         pairs = [each for each in output if isinstance(each, list) and len(each) == 2]
         if len(pairs) == len(output):
             return pairs
-    raise Unreadable("a poll must return pairs, [[offset message] ...]", entry)
+    raise CodecError("a poll must return pairs, [[offset message] ...]", entry)

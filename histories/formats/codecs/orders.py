@@ -7,18 +7,18 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codec import LeftOut, Reading, Vocabulary
-from hearsay.histories.formats.codecs.base import KeyNames, Objects, answered_with, scalar
-from hearsay.histories.formats.codecs.transactions import REGISTERS
+from hearsay.histories.formats.codec import Decoded, LeftOut, Vocabulary
+from hearsay.histories.formats.codecs.base import KeyNames, ObjectCodec, decoded_ok, to_scalar
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _ODD_SUBKEY: Final = LeftOut("values of subkeys that are not their names, taken as present")
-_READ: Final = Txn("", ())
+_PLACEHOLDER_READ: Final = Txn("", ())
 """A read of subkeys before its answer says which they are."""
 
 
 @dataclass(frozen=True, slots=True)
-class Snapshots(Objects):
+class SnapshotCodec(ObjectCodec):
     """The base class for parsing histories in which one read returns many registers.
 
     Entries with ``:f :txn`` are accepted too, as ordinary transactions on registers.
@@ -27,20 +27,20 @@ class Snapshots(Objects):
     vocabulary: ClassVar = Vocabulary(
         frozenset({"write", "txn"}), steps=frozenset({"read", "write"})
     )
-    only_key: ClassVar = ""
+    default_key: ClassVar = ""
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        if asked.f == "txn":
-            return replace(REGISTERS, keys=self.keys).read(asked, answered)
-        return super(Snapshots, self).read(asked, answered)
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
+        if invocation.f == "txn":
+            return replace(REGISTER_TXNS, keys=self.keys).read(invocation, completion)
+        return super(SnapshotCodec, self).read(invocation, completion)
 
-    def register(self, key: str, value: Data) -> str:
+    def register_name(self, key: str, value: Data) -> str:
         """Return the name of the register for ``value`` at ``key``."""
         return f"{key}.{self.keys.of(value)}" if key else self.keys.of(value)
 
 
 @dataclass(frozen=True, slots=True)
-class Presence(Snapshots):
+class PresenceCodec(SnapshotCodec):
     """Parses histories where ``:write 3`` inserts a unique value, and ``:read`` returns them all.
 
     Each value becomes a register of its own, which holds 1 once the value is inserted, and nil
@@ -53,44 +53,44 @@ class Presence(Snapshots):
     The inner dicts serve as sets that keep the order of first appearance.
     """
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        codec = super(PresenceCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
         written: dict[str, dict[str, None]] = {}
         for entry in entries:
-            key, value = codec.split(entry)
+            key, value = codec.split_key(entry)
             if entry.f in ("write", "insert", "add") and value is not None:
-                written.setdefault(key, {})[codec.register(key, value)] = None
+                written.setdefault(key, {})[codec.register_name(key, value)] = None
             elif entry.f in ("read", "get") and isinstance(value, list):
                 # Keep values that nobody wrote, too, so that the checker can report them.
-                seen = (codec.register(key, each) for each in value)
+                seen = (codec.register_name(key, each) for each in value)
                 written.setdefault(key, {}).update(dict.fromkeys(seen))
         return replace(codec, written=written)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "write" | "insert" | "add":
-                return Write(self.register(key, value), 1)
+                return Write(self.register_name(key, value), 1)
             case "read" | "get":
                 return Txn(key, tuple(map(Read, self.written.get(key, ()))))
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         match call, output:
             case Write(), _:
-                return super(Presence, self).answer(call, given, output, entry)
+                return super(PresenceCodec, self).decode_answer(call, argument, output, entry)
             case _, list() | None:
-                there = {self.register(call.key, value) for value in output or ()}
+                present = {self.register_name(call.key, value) for value in output or ()}
                 known = self.written.get(call.key, {})
-                return answered_with(call, *(1 if each in there else None for each in known))
+                return decoded_ok(call, *(1 if each in present else None for each in known))
             case _:
                 return (LeftOut("reads whose answer is not a collection"),)
 
 
 @dataclass(frozen=True, slots=True)
-class Subkeys(Snapshots):
+class SubkeyCodec(SnapshotCodec):
     """The codec in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
 
     A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
@@ -104,7 +104,7 @@ class Subkeys(Snapshots):
     widths: dict[str, int] = field(default_factory=dict)
     has_names: bool = False
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
         keys = KeyNames()
         widths = dict[str, int]()
@@ -118,34 +118,38 @@ class Subkeys(Snapshots):
                     pass
         return replace(self, keys=keys, widths=widths, has_names=has_names)
 
-    def is_repeated(self, given: Data, output: Data) -> bool:
-        return given == output or (isinstance(output, list) and output[:1] == [given])
+    def echoes_argument(self, argument: Data, output: Data) -> bool:
+        return argument == output or (isinstance(output, list) and output[:1] == [argument])
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         match call, output:
-            case _ if call != _READ:
-                return super(Subkeys, self).answer(call, given, output, entry)
+            case _ if call != _PLACEHOLDER_READ:
+                return super(SubkeyCodec, self).decode_answer(call, argument, output, entry)
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
-                reads = tuple(Read(f"{name}.{at}") for at in reversed(range(len(seen))))
-                values = [scalar(value) for value in seen]
-                usual: dict[object, int | None] = {f"{name}_{at}": 1 for at in range(len(seen))}
-                usual[None] = None
-                there = (usual.get(each, str(each) if self.has_names else 1) for each in values)
-                odd = (_ODD_SUBKEY for each in values if not (self.has_names or each in usual))
-                return *answered_with(Txn("", reads), *there), *odd
+                reads = tuple(Read(f"{name}.{index}") for index in reversed(range(len(seen))))
+                values = [to_scalar(value) for value in seen]
+                expected: dict[object, int | None] = {
+                    f"{name}_{index}": 1 for index in range(len(seen))
+                }
+                expected[None] = None
+                present = (
+                    expected.get(each, str(each) if self.has_names else 1) for each in values
+                )
+                odd = (_ODD_SUBKEY for each in values if not (self.has_names or each in expected))
+                return *decoded_ok(Txn("", reads), *present), *odd
             case _:
                 return (LeftOut("reads whose answer is not [key [subkeys]]"),)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        match invocation.f:
             case "write" | "insert":
                 name = self.keys.of(value)
-                places = range(self.widths.get(name) or 1)
-                return Txn("", tuple(Write(f"{name}.{at}", 1) for at in places))
+                indices = range(self.widths.get(name) or 1)
+                return Txn("", tuple(Write(f"{name}.{index}", 1) for index in indices))
             case "read" | "get":
-                return _READ
+                return _PLACEHOLDER_READ
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)

@@ -6,33 +6,39 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self, TypeGuard
 
-from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.call import UNREPORTED, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     DELETES,
-    NIL,
+    NIL_READ,
     READS,
-    Objects,
-    answered_with,
-    in_edn,
+    ObjectCodec,
+    decoded_ok,
+    fills_in,
     is_same,
     outcome_without_answer,
-    repeats,
-    scalar,
+    to_edn,
+    to_scalar,
     unused_answer,
 )
 from hearsay.histories.formats.codecs.write_inference import (
-    HeldValue,
     Interpretation,
-    Sent,
-    are_old_values,
-    interpretations,
+    ObservedValue,
+    WriteAttempt,
+    rank_interpretations,
+    writes_return_old_values,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
-CORRECTED: Final = LeftOut("values of writes whose :ok names another value, which was used instead")
-GUESSED: Final = LeftOut("values of writes of unknown outcome, which were taken from a later read")
-WAS_THERE: Final = LeftOut("answers that a delete found its key, of which the order is not judged")
+CORRECTED_WRITE: Final = LeftOut(
+    "values of writes whose :ok names another value, which was used instead"
+)
+INFERRED_WRITE: Final = LeftOut(
+    "values of writes of unknown outcome, which were taken from a later read"
+)
+DELETE_FOUND_KEY: Final = LeftOut(
+    "answers that a delete found its key, of which the order is not judged"
+)
 
 PREVIOUS: Final = "previous"
 """The answer ``{:previous 3}`` says that the object held 3 just before the call."""
@@ -44,7 +50,7 @@ _SWAPS: Final = ("swap", "get-and-set", "getset")
 
 
 @dataclass(frozen=True, slots=True)
-class Registers(Objects):
+class RegisterCodec(ObjectCodec):
     """A register codec: ``:read``, ``:write 3``, ``:cas [old new]``, ``:swap 3``, ``:delete``.
 
     A delete writes nil, so in a file with deletes a read of nil means that the key was absent. A
@@ -59,188 +65,200 @@ class Registers(Objects):
     interpretations: Sequence[Interpretation] = (Interpretation(),)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
-    only_key: ClassVar = "register"
+    default_key: ClassVar = "register"
     absent: ClassVar[Scalar] = None
     """The value that the object holds after a delete."""
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         deletes = any(entry.f in DELETES for entry in entries)
-        codec = super(Registers, self).suited_to(entries, nil_is_absent=nil_is_absent or deletes)
+        codec = super(RegisterCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent or deletes)
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
-        written = frozenset((key, scalar(value)) for key, value in map(codec.split, writes))
+        written = frozenset((key, to_scalar(value)) for key, value in map(codec.split_key, writes))
         codec = replace(codec, written=written)
-        sent = list(codec.sent(entries))
+        sent = list(codec.write_attempts(entries))
         if all(write.answer is None for write in sent):
             return codec
-        if are_old_values(sent):
+        if writes_return_old_values(sent):
             entry = next(write.ok for write in sent if write.ok and write.answer is not None)
-            raise Unreadable(
+            raise CodecError(
                 "most writes answer with the value of another write; if writes return the old"
                 f" value, use --rename {entry.f}=swap",
                 entry,
             )
-        seen = [(entry, HeldValue(entry.number, *codec.split(entry))) for entry in entries]
+        seen = [(entry, ObservedValue(entry.number, *codec.split_key(entry))) for entry in entries]
         reads = [s for e, s in seen if e.f in _READS and e.type == "ok" and s.value is not None]
         swapped = [
             each._replace(value=each.value[-1])
             for entry, each in seen
             if entry.f == "cas" and type(each.value) is list and each.value
         ]
-        return replace(codec, interpretations=interpretations(sent, reads, swapped))
+        return replace(codec, interpretations=rank_interpretations(sent, reads, swapped))
 
-    def sent(self, entries: Sequence[HistoryEntry]) -> Iterator[Sent]:
+    def write_attempts(self, entries: Sequence[HistoryEntry]) -> Iterator[WriteAttempt]:
         """Yield the writes that did not fail, in the order of their invocations."""
-        ends: dict[int, HistoryEntry] = {}
+        completions: dict[int, HistoryEntry] = {}
         calls: list[tuple[HistoryEntry, HistoryEntry | None]] = []
         for entry in reversed(entries):
             if entry.type != "invoke":
-                ends[entry.process] = entry
+                completions[entry.process] = entry
             else:
-                calls.append((entry, ends.pop(entry.process, None)))
-        for asked, end in reversed(calls):
-            if asked.f not in _WRITES:
+                calls.append((entry, completions.pop(entry.process, None)))
+        for invocation, completion in reversed(calls):
+            if invocation.f not in _WRITES:
                 continue
-            key, given = self.split(asked)
-            if end is None or end.type == "info":
-                yield Sent(asked.number, key, given)
-            elif end.type == "ok":
-                key, output = self.split_answer(key, end)
-                says_more = any(unused_answer(given, output, end)) and not (
+            key, argument = self.split_key(invocation)
+            if completion is None or completion.type == "info":
+                yield WriteAttempt(invocation.number, key, argument)
+            elif completion.type == "ok":
+                key, output = self.split_answer(key, completion)
+                has_answer = any(unused_answer(argument, output, completion)) and not (
                     output is False or _is_previous(output)
                 )
-                yield Sent(asked.number, key, given, output if says_more else None, end)
+                yield WriteAttempt(
+                    invocation.number, key, argument, output if has_answer else None, completion
+                )
 
     def alternatives(self) -> Iterator[Self]:
         """Yield a codec for each other interpretation of the writes' completions."""
         return (replace(self, interpretations=(each,)) for each in self.interpretations[1:])
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         stored, has_versions = self.interpretations[0]
-        if has_versions and asked.f == "cas" and not _has_whole_values(self.split(asked)[1]):
-            raise Unreadable(
+        if (
+            has_versions
+            and invocation.f == "cas"
+            and not _has_compound_values(self.split_key(invocation)[1])
+        ):
+            raise CodecError(
                 "the register holds values with their versions, but this compare-and-set has bare"
                 " values; leave out the versions, or use a model of your own",
-                asked,
+                invocation,
             )
-        if asked.number not in stored:
-            return super(Registers, self).read(asked, answered)
-        key, given = self.split(asked)
-        value = stored[asked.number]
-        if answered is None or answered.type != "ok":
-            return Exchange(self.call(key, value, asked), outcome_without_answer(answered)), GUESSED
-        write = Exchange(self.call(self.split_answer(key, answered)[0], value, asked), Ok())
-        return (write,) if repeats(value, given) else (write, CORRECTED)
+        if invocation.number not in stored:
+            return super(RegisterCodec, self).read(invocation, completion)
+        key, argument = self.split_key(invocation)
+        value = stored[invocation.number]
+        if completion is None or completion.type != "ok":
+            return DecodedOp(
+                self.decode_call(key, value, invocation), outcome_without_answer(completion)
+            ), INFERRED_WRITE
+        write = DecodedOp(
+            self.decode_call(self.split_answer(key, completion)[0], value, invocation), Ok()
+        )
+        return (write,) if fills_in(value, argument) else (write, CORRECTED_WRITE)
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         match value:
-            case _ if asked.f in _READS:
+            case _ if invocation.f in _READS:
                 return Read(key)
-            case _ if asked.f in _WRITES or asked.f in _SWAPS:
-                return Write(key, scalar(value))
-            case _ if asked.f in DELETES:
+            case _ if invocation.f in _WRITES or invocation.f in _SWAPS:
+                return Write(key, to_scalar(value))
+            case _ if invocation.f in DELETES:
                 return Write(key, self.absent)
-            case [expected, replacement] if asked.f == "cas":
-                return CompareAndSet(key, scalar(expected), scalar(replacement))
-            case _ if asked.f == "cas":
-                raise Unreadable(
-                    "a compare-and-set needs two values, [expected replacement]", asked
+            case [expected, replacement] if invocation.f == "cas":
+                return CompareAndSet(key, to_scalar(expected), to_scalar(replacement))
+            case _ if invocation.f == "cas":
+                raise CodecError(
+                    "a compare-and-set needs two values, [expected replacement]", invocation
                 )
             case _:
-                raise self.unknown(asked)
+                raise self.unknown_function(invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if isinstance(call, Read):
             if self.interpretations[0].has_versions and type(output) is list and None in output:
                 output = None  # An absent key may have a version, as in [0 nil].
-            said = entry.error if output is None else scalar(output)
-            if said == _NOT_FOUND and (call.key, said) not in self.written:
-                return answered_with(call, None)
+            result = entry.error if output is None else to_scalar(output)
+            if result == _NOT_FOUND and (call.key, result) not in self.written:
+                return decoded_ok(call, None)
             is_blank = output is None and not self.nil_is_absent
-            return (NIL,) if is_blank else answered_with(call, scalar(output))
-        if _is_previous(output) and not is_same(output, given):
-            return self.replacing(call, scalar(output[PREVIOUS]))
+            return (NIL_READ,) if is_blank else decoded_ok(call, to_scalar(output))
+        if _is_previous(output) and not is_same(output, argument):
+            return self.as_cas(call, to_scalar(output[PREVIOUS]))
         match call:
             case Write() if entry.f in _SWAPS:
-                return self.replacing(call, scalar(output))
+                return self.as_cas(call, to_scalar(output))
             case CompareAndSet():
-                return _compared(call, given, output, entry)
+                return _decode_cas(call, argument, output, entry)
             case Write() if entry.f in DELETES:
-                return self._deleted(call, given, output, entry)
+                return self._decode_delete(call, argument, output, entry)
             case _:
-                return super(Registers, self).answer(call, given, output, entry)
+                return super(RegisterCodec, self).decode_answer(call, argument, output, entry)
 
-    def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
+    def as_cas(self, call: Call, old: Scalar) -> Iterable[Decoded]:
         """Return the operation for an update that found the value ``old``."""
         if isinstance(call, Write):
             call = CompareAndSet(call.key, old, call.value)
-        return answered_with(call, old)
+        return decoded_ok(call, old)
 
-    def _deleted(
-        self, call: Write, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterator[Reading]:
+    def _decode_delete(
+        self, call: Write, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterator[Decoded]:
         """Yield the operations of a delete, which may answer whether the key was there."""
         if output is False:
-            yield Exchange(Read(call.key), Ok(None))
+            yield DecodedOp(Read(call.key), Ok(None))
             return
-        yield Exchange(call, Ok())
+        yield DecodedOp(call, Ok())
         if output is True and entry.returned:
-            yield WAS_THERE
+            yield DELETE_FOUND_KEY
             if self.absent is None:  # A text may be there, and yet be empty.
-                yield Exchange(CompareAndSet(call.key, None, None), Ok(UNTOLD))
-        yield from unused_answer(given, output, entry)
+                yield DecodedOp(CompareAndSet(call.key, None, None), Ok(UNREPORTED))
+        yield from unused_answer(argument, output, entry)
 
 
 @dataclass(frozen=True, slots=True)
-class Texts(Registers):
+class StringCodec(RegisterCodec):
     """The codec of strings, as in Porcupine's key-value tests: registers with ``:append``.
 
     A ``:get-and-append`` returns the old string.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "append", "cas"}))
-    only_key: ClassVar = "text"
+    default_key: ClassVar = "text"
     absent: ClassVar[Scalar] = ""
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        if asked.f in ("append", "get-and-append"):
-            return Append(key, scalar(value))
-        return super(Texts, self).call(key, value, asked)
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        if invocation.f in ("append", "get-and-append"):
+            return Append(key, to_scalar(value))
+        return super(StringCodec, self).decode_call(key, value, invocation)
 
-    def answer(
-        self, call: Call, given: Data, output: Data, entry: HistoryEntry
-    ) -> Iterable[Reading]:
+    def decode_answer(
+        self, call: Call, argument: Data, output: Data, entry: HistoryEntry
+    ) -> Iterable[Decoded]:
         if entry.f == "get-and-append" and not isinstance(output, dict):
-            return self.replacing(call, scalar(output))
-        return super(Texts, self).answer(call, given, output, entry)
+            return self.as_cas(call, to_scalar(output))
+        return super(StringCodec, self).decode_answer(call, argument, output, entry)
 
-    def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
+    def as_cas(self, call: Call, old: Scalar) -> Iterable[Decoded]:
         if isinstance(call, Append):
             call = Write(call.key, f"{old or ''}{call.element}")
-        return super(Texts, self).replacing(call, old)
+        return super(StringCodec, self).as_cas(call, old)
 
 
 def _is_previous(output: Data) -> TypeGuard[dict[Data, Data]]:
     return isinstance(output, dict) and list(output) == [PREVIOUS]
 
 
-def _has_whole_values(given: Data) -> bool:
+def _has_compound_values(argument: Data) -> bool:
     """Return whether both values of a compare-and-set are lists or maps."""
-    return isinstance(given, list) and all(isinstance(each, list | dict) for each in given)
+    return isinstance(argument, list) and all(isinstance(each, list | dict) for each in argument)
 
 
-def _compared(
-    call: CompareAndSet, given: Data, output: Data, entry: HistoryEntry
-) -> Iterable[Reading]:
+def _decode_cas(
+    call: CompareAndSet, argument: Data, output: Data, entry: HistoryEntry
+) -> Iterable[Decoded]:
     """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
     if output is False:
-        return answered_with(call, UNTOLD)
-    if any(unused_answer(given, output, entry)) and not is_same(scalar(output), call.replacement):
-        raise Unreadable(
-            f"a compare-and-set answers {in_edn(output)[:40]},"
+        return decoded_ok(call, UNREPORTED)
+    if any(unused_answer(argument, output, entry)) and not is_same(
+        to_scalar(output), call.replacement
+    ):
+        raise CodecError(
+            f"a compare-and-set answers {to_edn(output)[:40]},"
             " which does not say whether it swapped;"
             " it must answer true or false, or repeat [expected replacement]",
             entry,
         )
-    return answered_with(call, call.expected)
+    return decoded_ok(call, call.expected)

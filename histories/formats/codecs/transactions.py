@@ -10,39 +10,39 @@ from hearsay.histories.call import (
     Append,
     Failed,
     Indeterminate,
-    Micro,
+    MicroOp,
     Ok,
     Read,
     Txn,
     Value,
     Write,
 )
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
-    REFUSED,
+    ANSWERED_FALSE,
     KeyNames,
-    elements,
-    in_edn,
-    in_order,
-    in_words,
+    fills_in,
     is_status,
     outcome_without_answer,
-    repeats,
-    scalar,
+    to_edn,
+    to_elements,
+    to_ordered_elements,
+    to_scalar,
+    to_text,
     unused_argument,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, Members
+from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry
 
-STORE: Final = ""
+DEFAULT_STORE: Final = ""
 """The ``Txn.key`` of transactions that all share one store, which needs no name."""
 
-UNTOLD_READS: Final = LeftOut(
+UNREPORTED_READS: Final = LeftOut(
     "transactions whose :ok does not say what was read, but for their writes"
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Transactions:
+class TxnCodec:
     """A codec that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
 
     The name in ``:f`` does not matter, except for ``:insert`` from Jepsen's test of predicate
@@ -67,64 +67,66 @@ class Transactions:
         """Return the allowed calls: transactions whose steps are reads or in ``self.writes``."""
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent  # In this codec, nil always means that the key is absent.
         return replace(self, keys=KeyNames())
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
-        store, given = _split(asked)
-        if answered is None or answered.type != "ok":
-            steps = self._steps(given, asked)
-            outcome = outcome_without_answer(answered)
-            txn = self._txn(store, steps, asked)
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+        store, argument = _split(invocation)
+        if completion is None or completion.type != "ok":
+            steps = self._steps(argument, invocation)
+            outcome = outcome_without_answer(completion)
+            txn = self._txn(store, steps, invocation)
             if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
                 # Each write may have had no effect, even if the others were committed.
-                alone = (Txn(txn.key, (step,)) for step in txn.micro if type(step) is not Read)
-                yield from (Exchange(each, outcome) for each in alone)
+                single_writes = (
+                    Txn(txn.key, (step,)) for step in txn.micro if type(step) is not Read
+                )
+                yield from (DecodedOp(each, outcome) for each in single_writes)
             else:
-                yield Exchange(txn, outcome)
+                yield DecodedOp(txn, outcome)
             return
-        other, output = _split(answered)
+        other, output = _split(completion)
         if output is None or is_status(output):
-            txn = self._txn(store, self._steps(given, asked), asked)
+            txn = self._txn(store, self._steps(argument, invocation), invocation)
             # The results of its reads are unknown, but its writes took effect.
             writes = tuple(step for step in txn.micro if type(step) is not Read)
             if output is False:
-                yield from (Exchange(txn, Failed("answered false")), REFUSED)
+                yield from (DecodedOp(txn, Failed("answered false")), ANSWERED_FALSE)
             elif writes or not txn.micro:
-                yield Exchange(Txn(txn.key, writes), Ok())
-                yield from ([UNTOLD_READS] if writes != txn.micro else [])
+                yield DecodedOp(Txn(txn.key, writes), Ok())
+                yield from ([UNREPORTED_READS] if writes != txn.micro else [])
             else:
-                yield Exchange(txn, Indeterminate("the answer does not say what was read"))
+                yield DecodedOp(txn, Indeterminate("the answer does not say what was read"))
             return
-        meant_steps = [] if given is None else self._steps(given, asked)
-        steps = self._steps(output, answered)
-        if any(map(_is_sql, meant_steps)):
-            meant_steps = _effective(meant_steps, steps)
-        meant = None if given is None else self._txn(store, meant_steps, asked)
-        txn = self._txn(store if other is None else other, steps, answered)
+        invoked_steps = [] if argument is None else self._steps(argument, invocation)
+        steps = self._steps(output, completion)
+        if any(map(_is_sql, invoked_steps)):
+            invoked_steps = _effective_steps(invoked_steps, steps)
+        invoked = None if argument is None else self._txn(store, invoked_steps, invocation)
+        txn = self._txn(store if other is None else other, steps, completion)
         if (
-            meant is not None
-            and txn != meant
-            and not (txn.key == meant.key and repeats(output, given))
+            invoked is not None
+            and txn != invoked
+            and not (txn.key == invoked.key and fills_in(output, argument))
         ):
-            raise Unreadable("the completion and the invocation have different steps", answered)
-        seen = (self._seen(step, answered) for step in steps if step[0] in _READS)
-        yield Exchange(txn, Ok(*seen))
-        for step, ended in zip(meant_steps, steps, strict=False):
-            if step[0] in _READS and step[2:] not in ([], [None], [[]], ended[2:]):
-                yield from unused_argument(step[2], asked)
+            raise CodecError("the completion and the invocation have different steps", completion)
+        seen = (self._read_value(step, completion) for step in steps if step[0] in _READS)
+        yield DecodedOp(txn, Ok(*seen))
+        for step, completed in zip(invoked_steps, steps, strict=False):
+            if step[0] in _READS and step[2:] not in ([], [None], [[]], completed[2:]):
+                yield from unused_argument(step[2], invocation)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
         micro = tuple(self._step(store, step, entry) for step in steps)
-        return Txn(STORE if store is None else self.keys.of(store), micro)
+        return Txn(DEFAULT_STORE if store is None else self.keys.of(store), micro)
 
-    def _seen(self, step: list[Data], entry: HistoryEntry) -> Value:
+    def _read_value(self, step: list[Data], entry: HistoryEntry) -> Value:
         value = step[2] if len(step) > 2 else None
         if "write" not in self.writes:
-            return in_order(value, entry)
-        is_whole = "append" not in self.writes or isinstance(value, Members | dict)
-        return scalar(value) if is_whole else elements(value)
+            return to_ordered_elements(value, entry)
+        is_whole = "append" not in self.writes or isinstance(value, EdnSet | dict)
+        return to_scalar(value) if is_whole else to_elements(value)
 
     def _steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
         match value:
@@ -135,7 +137,7 @@ class Transactions:
             case list() as steps if all(isinstance(step, list) for step in steps):
                 return steps
             case _:
-                raise Unreadable("a transaction needs steps like [[f key value] ...]", entry)
+                raise CodecError("a transaction needs steps like [[f key value] ...]", entry)
 
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
         """Translate an ``:insert`` of Jepsen's predicate test into the steps of a transaction.
@@ -143,10 +145,10 @@ class Transactions:
         That test gives each key two cells, "a" and "b". The steps read both as empty, and then
         write one.
         """
-        cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
-        return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
+        cells: list[list[Data]] = [["r", f"{to_text(key)}.{name}"] for name in ("a", "b")]
+        return [*cells, [self.writes[0], f"{to_text(key)}.{cell}", element]]
 
-    def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> Micro:
+    def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
         def name(key: Data) -> str:
             return self.keys.of(key if store is None else [store, key])
 
@@ -154,26 +156,26 @@ class Transactions:
             case ["r" | "read", key] | ["r" | "read", key, _]:
                 return Read(name(key))
             case ["append", key, element] if "append" in self.writes:
-                return Append(name(key), scalar(element))
+                return Append(name(key), to_scalar(element))
             case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
-                return Write(name(key), scalar(value))
-            case ["delete", key] | ["delete", key, None] if self == ANY_STORE:
+                return Write(name(key), to_scalar(value))
+            case ["delete", key] | ["delete", key, None] if self == MIXED_TXNS:
                 # Only a model can take this: to the checker of transactions, nil is the beginning.
                 return Write(name(key), None)
             case _:
-                known = " or ".join(_SPELLED[write] for write in ("read", *self.writes))
-                raise Unreadable(f"{in_edn(step)[:60]} is not a possible step; use {known}", entry)
+                known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
+                raise CodecError(f"{to_edn(step)[:60]} is not a possible step; use {known}", entry)
 
 
 def _is_sql(step: list[Data]) -> bool:
     return step[:1] in (["insert"], ["update"])
 
 
-def _effective(meant: list[list[Data]], done: list[list[Data]]) -> list[list[Data]]:
+def _effective_steps(invoked: list[list[Data]], completed: list[list[Data]]) -> list[list[Data]]:
     """Return the steps of an invocation without the SQL steps that its completion leaves out."""
     kept: list[list[Data]] = []
-    for step in meant:
-        if not _is_sql(step) or done[len(kept) : len(kept) + 1] == [step]:
+    for step in invoked:
+        if not _is_sql(step) or completed[len(kept) : len(kept) + 1] == [step]:
             kept.append(step)
     return kept
 
@@ -189,12 +191,12 @@ def _split(entry: HistoryEntry) -> tuple[Data, Data]:
             return entry.key, value
 
 
-LISTS: Final = Transactions(("append",))
-REGISTERS: Final = Transactions(("write",))
-ANY_STORE: Final = Transactions(("append", "write"))
+LIST_TXNS: Final = TxnCodec(("append",))
+REGISTER_TXNS: Final = TxnCodec(("write",))
+MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
 _READS: Final = ("r", "read")
-_SPELLED: Final = {
+_STEP_SYNTAX: Final = {
     "read": "[:r key value]",
     "append": "[:append key element]",
     "write": "[:w key value]",

@@ -15,28 +15,33 @@ from dataclasses import MISSING, Field, dataclass, field, replace
 from typing import Any, Final
 
 from hearsay.histories.call import Call, Ok, StoredCall, function_name
-from hearsay.histories.errors import NotAValue
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.formats.codec import (
     Codec,
-    Exchange,
-    Reading,
-    Unreadable,
+    CodecError,
+    Decoded,
+    DecodedOp,
     Vocabulary,
     unknown_field,
 )
-from hearsay.histories.formats.codecs.any import STOCK, first_fitting
+from hearsay.histories.formats.codecs.any import STOCK_VOCABULARY, detect_codec
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
-from hearsay.histories.formats.entry import HistoryEntry, Members, freeze_data
-from hearsay.histories.user_calls import all_classes, build_call, classes_seen_by, declared_fields
-from hearsay.histories.values import same
+from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
+from hearsay.histories.user_calls import (
+    build_call,
+    call_classes_visible_to,
+    declared_fields,
+    user_call_classes,
+)
+from hearsay.histories.values import strict_equal
 
 _RESULT: Final = "result"
-_OF_ENTRIES: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
+_ENTRY_FIELDS: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
 """The fields that belong to an entry itself, and never to its call."""
 
 
 @dataclass(frozen=True, slots=True)
-class UserCalls:
+class UserCallCodec:
     """The codec for a user's model or checker: entries become instances of the user's classes.
 
     An entry that names none of them is read as a stock call.  ``list-names``, ``list_names`` and
@@ -49,141 +54,151 @@ class UserCalls:
 
     classes: tuple[type[Call], ...] = ()
     is_for_display: bool = False
-    _kinds: Mapping[str, type[Call] | None] = field(default_factory=dict, compare=False)
+    _class_by_function: Mapping[str, type[Call] | None] = field(default_factory=dict, compare=False)
     _stock: Codec | None = None
-    _answering: frozenset[str] = frozenset()
+    _functions_with_answers: frozenset[str] = frozenset()
     _fields: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, *users: object) -> UserCalls:
+    def of(cls, *sources: object) -> UserCallCodec:
         """Return the codec for the calls that a model, a workload or checker functions know."""
-        return cls(classes_seen_by(users))
+        return cls(call_classes_visible_to(sources))
 
     @property
     def vocabulary(self) -> Vocabulary:
-        return replace(STOCK, has_user_calls=True, fields=self._fields)
+        return replace(STOCK_VOCABULARY, has_user_calls=True, fields=self._fields)
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
-        own = [kind for kind in self.classes if kind in set(all_classes())]
-        by_name = {_plain(kind.__name__): kind for kind in reversed(own)}
-        others = [entry for entry in entries if _plain(entry.f) not in by_name]
-        wanted = {function_name(kind) for kind in self.classes if kind not in own}
-        stock = first_fitting(others, wanted, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+        user_classes = [kind for kind in self.classes if kind in set(user_call_classes())]
+        by_name = {_normalize(kind.__name__): kind for kind in reversed(user_classes)}
+        others = [entry for entry in entries if _normalize(entry.f) not in by_name]
+        wanted = {function_name(kind) for kind in self.classes if kind not in user_classes}
+        stock = detect_codec(others, wanted, nil_is_absent=nil_is_absent)
         if stock is not None and len(others) == len(entries):
             return stock
         if stock is None and not self.is_for_display:
-            by_name = {_plain(k.__name__): k for k in reversed([*own, *all_classes()])}
+            by_name = {
+                _normalize(k.__name__): k for k in reversed([*user_classes, *user_call_classes()])
+            }
         kinds = {
-            f: by_name.get(_plain(f))
+            f: by_name.get(_normalize(f))
             for f in {entry.f for entry in entries}
-            if _plain(f) in by_name or (stock is None and self.is_for_display)
+            if _normalize(f) in by_name or (stock is None and self.is_for_display)
         }
         fields = {name for entry in entries if entry.f in kinds for name in entry.unused}
-        suited = replace(self, _kinds=kinds, _stock=stock, _fields=frozenset(fields))
-        return replace(suited, _answering=frozenset(suited._with_answers(entries)))  # noqa: SLF001
+        adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
+        return replace(
+            adapted, _functions_with_answers=frozenset(adapted._find_answering_functions(entries))
+        )  # noqa: SLF001
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         used = {_RESULT}
-        if asked.f in self._kinds:
+        if invocation.f in self._class_by_function:
             try:
-                fields, is_value_used = self._arguments(asked)
-                call = self._call(asked.f, fields)
-                if answered is None or answered.type != "ok":
-                    yield Exchange(call, outcome_without_answer(answered))
+                fields, is_value_used = self._arguments(invocation)
+                call = self._call(invocation.f, fields)
+                if completion is None or completion.type != "ok":
+                    yield DecodedOp(call, outcome_without_answer(completion))
                 else:
-                    yield Exchange(call, Ok(*self._answers(asked, answered)))
-            except NotAValue as error:
-                raise Unreadable(str(error), asked) from error
+                    yield DecodedOp(call, Ok(*self._answers(invocation, completion)))
+            except UnsupportedValue as error:
+                raise CodecError(str(error), invocation) from error
             used.update(fields)
-            if not is_value_used and (answered is None or answered.value != asked.value):
-                yield from unused_argument(asked.value, asked)
+            if not is_value_used and (completion is None or completion.value != invocation.value):
+                yield from unused_argument(invocation.value, invocation)
         elif self._stock is not None:
-            yield from self._stock.read(asked, answered)
+            yield from self._stock.read(invocation, completion)
             used.clear()
         else:
             known = ", ".join(sorted(map(function_name, self.classes))) or "none"
-            problem = f"{asked.f!r} is not a call of this test; its code names {known}"
-            raise Unreadable(problem, asked, "f")
-        unused = {*asked.unused, *(answered.unused if answered else ())} & self._fields
+            problem = f"{invocation.f!r} is not a call of this test; its code names {known}"
+            raise CodecError(problem, invocation, "f")
+        unused = {*invocation.unused, *(completion.unused if completion else ())} & self._fields
         yield from map(unknown_field, sorted(unused - used))
 
-    def _with_answers(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
+    def _find_answering_functions(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
         """Yield the function of each completion whose value says more than its invocation."""
-        calling: dict[int, HistoryEntry] = {}
+        pending: dict[int, HistoryEntry] = {}
         for entry in entries:
             if entry.type == "invoke":
-                calling[entry.process] = entry
-            elif (asked := calling.pop(entry.process, entry)).f in self._kinds:
+                pending[entry.process] = entry
+            elif (invocation := pending.pop(entry.process, entry)).f in self._class_by_function:
                 try:
-                    is_news = not same(freeze_data(entry.value), freeze_data(asked.value))
-                    is_news = is_news or not self._arguments(asked)[1]
-                except NotAValue as error:
-                    raise Unreadable(str(error), entry) from error
+                    is_answer = not strict_equal(
+                        freeze_data(entry.value), freeze_data(invocation.value)
+                    )
+                    is_answer = is_answer or not self._arguments(invocation)[1]
+                except UnsupportedValue as error:
+                    raise CodecError(str(error), entry) from error
                 has_value = entry.value is not None and _RESULT not in (entry.record or ())
-                if entry.type == "ok" and is_news and has_value:
-                    yield asked.f
+                if entry.type == "ok" and is_answer and has_value:
+                    yield invocation.f
 
-    def _answers(self, asked: HistoryEntry, answered: HistoryEntry) -> tuple[Any, ...]:
-        if _RESULT in (answered.record or ()):
-            return (freeze_data(answered.record[_RESULT]),)
-        match asked.value, answered.value:
-            case _ if asked.f not in self._answering:
+    def _answers(self, invocation: HistoryEntry, completion: HistoryEntry) -> tuple[Any, ...]:
+        if _RESULT in (completion.record or ()):
+            return (freeze_data(completion.record[_RESULT]),)
+        match invocation.value, completion.value:
+            case _ if invocation.f not in self._functions_with_answers:
                 return ()
-            case [key, None], [again, answer] if key == again:
+            case [key, None], [echoed_key, answer] if key == echoed_key:
                 return (freeze_data(answer),)
             case _:
-                return (freeze_data(answered.value),)
+                return (freeze_data(completion.value),)
 
-    def _arguments(self, asked: HistoryEntry) -> tuple[dict[str, Any], bool]:
+    def _arguments(self, invocation: HistoryEntry) -> tuple[dict[str, Any], bool]:
         """Return the fields of a call, and whether the value of its entry gave some of them."""
-        kind = self._kinds[asked.f]
-        value: Any = asked.value
-        record = asked.record or {}
-        fields: dict[str, Any] = {} if asked.key is None else {"key": asked.key}
+        kind = self._class_by_function[invocation.f]
+        value: Any = invocation.value
+        record = invocation.record or {}
+        fields: dict[str, Any] = {} if invocation.key is None else {"key": invocation.key}
         if kind is None:
             fields |= {
-                name: record[name] for name in asked.unused if name in record.keys() - {_RESULT}
+                name: record[name]
+                for name in invocation.unused
+                if name in record.keys() - {_RESULT}
             }
             if value is None:
                 return fields, False
             is_named = isinstance(value, dict) and all(isinstance(name, str) for name in value)
             return fields | (value if is_named else {"value": value}), True
         declared = {each.name: each for each in declared_fields(kind)}
-        fields |= {name: record[name] for name in declared if name in record.keys() - _OF_ENTRIES}
+        fields |= {name: record[name] for name in declared if name in record.keys() - _ENTRY_FIELDS}
         missing = [each for name, each in declared.items() if name not in fields]
         is_needed = any(each.default is each.default_factory is MISSING for each in missing)
         if not missing or (value is None and not is_needed):
             return fields, False
         if isinstance(value, dict) and value and value.keys() <= {each.name for each in missing}:
             return fields | value, True
-        return fields | _spread(value, [f for f in missing if not f.kw_only] or missing), True
+        return fields | _bind_positional(
+            value, [f for f in missing if not f.kw_only] or missing
+        ), True
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
-        kind = self._kinds[f]
+        kind = self._class_by_function[f]
         frozen = freeze_data(fields)
         return StoredCall(f, frozen) if kind is None else build_call(kind, frozen)
 
 
-def _spread(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
+def _bind_positional(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
     """Return what the value of an invocation gives to ``fields``, in their order."""
     names = [each.name for each in fields]
     is_single = fields[0].type in (str, int, "str", "int")
     match value:
-        case Members():
+        case EdnSet():
             return {names[0]: value}
         case [key, None] if names == ["key"]:
             return {"key": key}
         case [key, [*rest]] if names[0] == "key" and len(names) > 2:
-            return {"key": key, **_spread(rest, fields[1:])}
+            return {"key": key, **_bind_positional(rest, fields[1:])}
         case [*parts] if len(names) > 1 or is_single:
             if len(parts) > len(names):
-                raise NotAValue(f"has {len(parts)} values for the fields {', '.join(names)}")
+                raise UnsupportedValue(f"has {len(parts)} values for the fields {', '.join(names)}")
             return dict(zip(names, parts, strict=False))
         case None if len(names) > 1 or is_single:
-            raise NotAValue(f"gives no value for {', '.join(names)}")
+            raise UnsupportedValue(f"gives no value for {', '.join(names)}")
         case _:
             return {names[0]: value}
 
 
-def _plain(name: str) -> str:
+def _normalize(name: str) -> str:
     return name.replace("-", "").replace("_", "").lower()

@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Ok, Put, Read
-from hearsay.histories.formats.codec import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     KeyNames,
-    Objects,
-    in_words,
-    integer,
+    ObjectCodec,
+    fills_in,
     is_integer,
     outcome_without_answer,
-    repeats,
-    scalar,
+    require_int,
+    to_scalar,
+    to_text,
     unused_answer,
     unused_argument,
     unused_fields,
@@ -27,7 +27,7 @@ NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version"
 
 
 @dataclass(frozen=True, slots=True)
-class Versions(Objects):
+class VersionedRegisterCodec(ObjectCodec):
     """The codec of versioned registers: ``:put [value version]`` and ``:get``.
 
     A get returns ``[value version]``, or nil if the key is absent. In both calls the pair may also
@@ -41,9 +41,9 @@ class Versions(Objects):
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))
-    only_key: ClassVar = "register"
+    default_key: ClassVar = "register"
 
-    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         # A put without a key is a pair, too: only a pair within a pair shows that there are keys.
         puts = (entry.value for entry in entries if entry.type == "invoke" and entry.f in _PUTS)
         keyed = any(
@@ -52,7 +52,7 @@ class Versions(Objects):
         )
         return replace(self, keyed=keyed, nil_is_absent=nil_is_absent, keys=KeyNames())
 
-    def split(self, entry: HistoryEntry) -> tuple[str, Data]:
+    def split_key(self, entry: HistoryEntry) -> tuple[str, Data]:
         if entry.key is None:
             match entry.value:
                 case [key, value, version]:
@@ -63,59 +63,65 @@ class Versions(Objects):
                     return self.keys.of(key), None
                 case _:
                     pass
-        return super(Versions, self).split(entry)
+        return super(VersionedRegisterCodec, self).split_key(entry)
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
-        key, given = self.split(asked)
-        key, output = (key, None) if answered is None else self.split_answer(key, answered)
-        call = self.call(key, given, asked)
-        yield self._exchange(call, output, answered)
-        yield from unused_fields(given, *_FIELDS)
-        if answered is None or answered.type != "ok":
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+        key, argument = self.split_key(invocation)
+        key, output = (key, None) if completion is None else self.split_answer(key, completion)
+        call = self.decode_call(key, argument, invocation)
+        yield self._decode_op(call, output, completion)
+        yield from unused_fields(argument, *_FIELDS)
+        if completion is None or completion.type != "ok":
             return
-        if isinstance(call, Read) and not isinstance(given, dict) and not repeats(output, given):
-            yield from unused_argument(given, asked)
+        if (
+            isinstance(call, Read)
+            and not isinstance(argument, dict)
+            and not fills_in(output, argument)
+        ):
+            yield from unused_argument(argument, invocation)
         if isinstance(output, dict):
-            yield from unused_fields(output if output != given else None, *_FIELDS)
+            yield from unused_fields(output if output != argument else None, *_FIELDS)
         elif isinstance(call, Put) and output is not False:
-            yield from unused_answer(given, output, answered)
+            yield from unused_answer(argument, output, completion)
 
-    def _exchange(self, call: Call, output: Data, answered: HistoryEntry | None) -> Reading:
-        if answered is None:
-            return Exchange(call, outcome_without_answer(answered))
-        error = f"{answered.error} {in_words(_field(output, 'err'))}".lower()
+    def _decode_op(self, call: Call, output: Data, completion: HistoryEntry | None) -> Decoded:
+        if completion is None:
+            return DecodedOp(call, outcome_without_answer(completion))
+        error = f"{completion.error} {to_text(_field(output, 'err'))}".lower()
         if isinstance(call, Put):
             if "maybe" in error:
-                return Exchange(call, Ok())
-            mismatch = "errversion" if answered.type == "info" else "version"
+                return DecodedOp(call, Ok())
+            mismatch = "errversion" if completion.type == "info" else "version"
             if mismatch in error or "nokey" in error:
-                return Exchange(call, Ok(False))
-            if answered.type != "ok":
-                return Exchange(call, outcome_without_answer(answered))
+                return DecodedOp(call, Ok(False))
+            if completion.type != "ok":
+                return DecodedOp(call, outcome_without_answer(completion))
             if error.strip() not in ("", "ok"):
-                raise Unreadable(f"a put ends :ok, but with the error {error.strip()!r}", answered)
-            return Exchange(call, Ok(output is not False))
+                raise CodecError(
+                    f"a put ends :ok, but with the error {error.strip()!r}", completion
+                )
+            return DecodedOp(call, Ok(output is not False))
         if "nokey" in error:
-            return Exchange(call, Ok(None))
-        if answered.type != "ok":
-            return Exchange(call, outcome_without_answer(answered))
+            return DecodedOp(call, Ok(None))
+        if completion.type != "ok":
+            return DecodedOp(call, outcome_without_answer(completion))
         match _pair(output):
             case None if output is None:
-                return Exchange(call, Ok(None))
+                return DecodedOp(call, Ok(None))
             case (value, version) if is_integer(version):
-                return Exchange(call, Ok((scalar(value), version) if version else None))
+                return DecodedOp(call, Ok((to_scalar(value), version) if version else None))
             case _:
                 return NO_VERSION
 
-    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        if asked.f in _GETS:
+    def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        if invocation.f in _GETS:
             return Read(key)
-        if asked.f not in _PUTS:
-            raise self.unknown(asked)
+        if invocation.f not in _PUTS:
+            raise self.unknown_function(invocation)
         pair = _pair(value)
         if pair is None:
-            raise Unreadable("a put needs a value and the key's expected version", asked)
-        return Put(key, scalar(pair[0]), integer(pair[1], asked))
+            raise CodecError("a put needs a value and the key's expected version", invocation)
+        return Put(key, to_scalar(pair[0]), require_int(pair[1], invocation))
 
 
 _FIELDS: Final = ("key", "value", "version", "err")

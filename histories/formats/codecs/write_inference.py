@@ -6,8 +6,8 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from hearsay.histories.formats.codecs.base import (
-    in_edn,
-    repeats,
+    fills_in,
+    to_edn,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
@@ -19,7 +19,7 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 # all.
 
 
-class Sent(NamedTuple):
+class WriteAttempt(NamedTuple):
     """A write that did not fail.
 
     ``number`` is that of its invocation. ``answer`` is ``None`` unless the completion ``ok`` says
@@ -35,10 +35,10 @@ class Sent(NamedTuple):
     @property
     def is_filled_in(self) -> bool:
         """Return whether the completion only supplies what the invocation left nil."""
-        return self.ok is not None and not self.ok.returned and repeats(self.answer, self.value)
+        return self.ok is not None and not self.ok.returned and fills_in(self.answer, self.value)
 
 
-class HeldValue(NamedTuple):
+class ObservedValue(NamedTuple):
     """A value that a register held by the time of the entry ``number``."""
 
     number: int
@@ -56,97 +56,99 @@ class Interpretation(NamedTuple):
     has_versions: bool = False
 
 
-def interpretations(
-    writes: Sequence[Sent], reads: Sequence[HeldValue], swapped: Sequence[HeldValue]
+def rank_interpretations(
+    writes: Sequence[WriteAttempt], reads: Sequence[ObservedValue], swapped: Sequence[ObservedValue]
 ) -> list[Interpretation]:
     """Return the sensible interpretations; those that explain most of the ``reads`` come first.
 
     ``swapped`` has the values that calls of compare-and-set may have stored.
     """
     filled = {w.number: w.answer for w in writes if w.answer is not None and w.is_filled_in}
-    told = [w for w in writes if w.answer is not None and w.number not in filled]
+    with_answer = [w for w in writes if w.answer is not None and w.number not in filled]
     found: list[tuple[int, Interpretation]] = []
 
     def add(known: dict[int, Data], fits: Callable[[Data, Data], bool], *, versions: bool) -> None:
         stored = filled | known
-        unexplained = _guess(stored, writes, reads, swapped, fits)
+        unexplained = _infer_indeterminate_writes(stored, writes, reads, swapped, fits)
         found.append((unexplained, Interpretation(stored, versions)))
 
     has_gaps = any(w.number in filled and w.value is not None for w in writes)
-    add({}, repeats if filled else lambda _read, _sent: False, versions=has_gaps)
-    answers = {w.number: w.answer for w in told}
-    places = dict.fromkeys(place for read in reads for place in _parts(read.value))
-    if told and places and all(_holds(w.answer, w.value) for w in told):
-        add(answers, _holds, versions=True)
-    elif not {_name(w.key, w.answer) for w in told}.isdisjoint(_name(*r[1:]) for r in reads):
+    add({}, fills_in if filled else lambda _read, _sent: False, versions=has_gaps)
+    answers = {w.number: w.answer for w in with_answer}
+    positions = dict.fromkeys(position for read in reads for position in _parts(read.value))
+    if with_answer and positions and all(_contains(w.answer, w.value) for w in with_answer):
+        add(answers, _contains, versions=True)
+    elif not {_lookup_key(w.key, w.answer) for w in with_answer}.isdisjoint(
+        _lookup_key(*r[1:]) for r in reads
+    ):
         add(answers, lambda _read, _sent: True, versions=False)
-    elif told:
-        for place in places:
-            if joined := dict(_joined(told, reads, place)):
-                add(joined, _holds, versions=True)
+    elif with_answer:
+        for position in positions:
+            if joined := dict(_match_writes_to_reads(with_answer, reads, position)):
+                add(joined, _contains, versions=True)
     return [each for _, each in sorted(found, key=lambda pair: pair[0])]
 
 
-def are_old_values(writes: Sequence[Sent]) -> bool:
+def writes_return_old_values(writes: Sequence[WriteAttempt]) -> bool:
     """Return whether most answers of ``writes`` are values that other writes have sent before."""
-    first = {_name(w.key, w.value): w.number for w in reversed(writes)}
+    first = {_lookup_key(w.key, w.value): w.number for w in reversed(writes)}
     are_old = [
-        first.get(_name(w.key, w.answer), w.ok.number) < w.ok.number
+        first.get(_lookup_key(w.key, w.answer), w.ok.number) < w.ok.number
         for w in writes
         if w.ok is not None and w.answer is not None and not w.is_filled_in
     ]
     return 2 * sum(are_old) > len(are_old)
 
 
-def _guess(
+def _infer_indeterminate_writes(
     stored: dict[int, Data],
-    writes: Sequence[Sent],
-    reads: Sequence[HeldValue],
-    swapped: Sequence[HeldValue],
+    writes: Sequence[WriteAttempt],
+    reads: Sequence[ObservedValue],
+    swapped: Sequence[ObservedValue],
     fits: Callable[[Data, Data], bool],
 ) -> int:
     """Add to ``stored`` the writes of unknown outcome; return how many values stay unexplained.
 
     Each value that is read, though no call stored it, goes to the earliest such write that fits.
     """
-    explained = {_name(w.key, stored.get(w.number, w.value)) for w in writes}
-    explained.update(_name(each.key, each.value) for each in swapped)
-    unanswered: dict[str, list[Sent]] = {}
+    explained = {_lookup_key(w.key, stored.get(w.number, w.value)) for w in writes}
+    explained.update(_lookup_key(each.key, each.value) for each in swapped)
+    unanswered: dict[str, list[WriteAttempt]] = {}
     for write in writes:
         if write.ok is None:
             unanswered.setdefault(write.key, []).append(write)
     unexplained = 0
     for number, key, value in reads:
-        if _name(key, value) not in explained:
-            explained.add(_name(key, value))
+        if _lookup_key(key, value) not in explained:
+            explained.add(_lookup_key(key, value))
             free = (w for w in unanswered.get(key, ()) if w.number not in stored)
-            if fitting := next(
+            if candidate := next(
                 (w for w in free if w.number < number and fits(value, w.value)), None
             ):
-                stored[fitting.number] = value
+                stored[candidate.number] = value
             else:
                 unexplained += 1
     return unexplained
 
 
-def _joined(
-    told: Sequence[Sent], reads: Sequence[HeldValue], place: Data
+def _match_writes_to_reads(
+    with_answer: Sequence[WriteAttempt], reads: Sequence[ObservedValue], position: Data
 ) -> Iterator[tuple[int, Data]]:
-    """Yield each write with a read that has its value at ``place``, and its receipt elsewhere."""
-    showing: dict[Hashable, Data] = {}
+    """Yield each write with a read that has its value at ``position``, and its receipt elsewhere."""
+    reads_by_pair: dict[Hashable, Data] = {}
     for _, key, value in reads:
         parts = _parts(value)
-        if place in parts:
-            sent = parts.pop(place)
-            showing.update((_name(key, [sent, part]), value) for part in parts.values())
-    for write in told:
+        if position in parts:
+            sent = parts.pop(position)
+            reads_by_pair.update((_lookup_key(key, [sent, part]), value) for part in parts.values())
+    for write in with_answer:
         for receipt in _parts(write.answer).values() or [write.answer]:
-            if (name := _name(write.key, [write.value, receipt])) in showing:
-                yield write.number, showing[name]
+            if (name := _lookup_key(write.key, [write.value, receipt])) in reads_by_pair:
+                yield write.number, reads_by_pair[name]
 
 
-def _holds(whole: Data, part: Data) -> bool:
-    return in_edn(part) in map(in_edn, _parts(whole).values())
+def _contains(whole: Data, part: Data) -> bool:
+    return to_edn(part) in map(to_edn, _parts(whole).values())
 
 
 def _parts(value: Data) -> dict[Data, Data]:
@@ -156,5 +158,5 @@ def _parts(value: Data) -> dict[Data, Data]:
     return dict(value) if isinstance(value, dict) else {}
 
 
-def _name(key: str, value: Data) -> Hashable:
-    return key, in_edn(value)
+def _lookup_key(key: str, value: Data) -> Hashable:
+    return key, to_edn(value)

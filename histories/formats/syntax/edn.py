@@ -11,7 +11,7 @@ Integers and strings are copied, with commas between neighbours.  The pieces of 
 such as ``{:type :ok, :value [[:r``, recur all the time, so their translations are cached.
 
 Nothing is evaluated, and tags are dropped.  The fast path keeps no positions: if something is
-wrong, ``spans`` goes through the text again, slowly, and finds the place.
+wrong, ``scan_spans`` goes through the text again, slowly, and finds the place.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.histories.formats.codecs.base import in_edn
-from hearsay.histories.formats.entry import Data, Members
+from hearsay.histories.formats.codecs.base import to_edn
+from hearsay.histories.formats.entry import Data, EdnSet
 
 DEPTH_MAX: Final = 64
 DIGITS_MAX: Final = 4000
@@ -60,87 +60,87 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f]")
 _COMMENT: Final = re.compile(r'"[^"\\]*+(?:\\.[^"\\]*+)*+"|\\.|;[^\n]*', re.DOTALL)
 _CLOSES: Final = {"[": "])", "(": "])", "{": "}", "#{": "}"}
 """Maps each opening bracket to those that may close it.  "[1 2)" is accepted as an array."""
-_REMEMBERED_MAX: Final = 2**14
+_CACHE_ENTRIES_MAX: Final = 2**14
 
 
-class Fault(Exception):
-    """A text is neither EDN nor JSON.  ``at`` is the index of the first wrong character."""
+class EdnSyntaxError(Exception):
+    """A text is neither EDN nor JSON.  ``offset`` is the index of the first wrong character."""
 
-    def __init__(self, problem: str, at: int) -> None:
+    def __init__(self, problem: str, offset: int) -> None:
         super().__init__(problem)
         self.problem = problem
-        self.at = at
+        self.offset = offset
 
 
 # --- fast --------------------------------------------------------------------------
 
 
-def values(text: str) -> list[Any]:
+def parse_values(text: str) -> list[Any]:
     """Return the values that a text holds, one after another.
 
     Raises:
-        ValueError: The text is malformed or ends within a value; ``spans`` can locate the error.
+        ValueError: The text is malformed or ends within a value; ``scan_spans`` can locate the error.
         RecursionError: A value is nested too deeply.
     """
-    translated = _in_json(text)
+    translated = _to_json(text)
     found: list[Any] = msgspec.json.decode(translated)
     is_flat = translated.count(b'":[') == len(found) and b'{"#"' not in translated
     if is_flat and set(map(type, found)) == {dict}:
         return [_map(value[""]) for value in found]
-    return [_plain(value) for value in found]
+    return [_to_data(value) for value in found]
 
 
-def _in_json(text: str) -> bytes:
+def _to_json(text: str) -> bytes:
     """Translate EDN text to a JSON array of its values; raise ``ValueError`` at a bad token."""
     # Empty strings at both ends make sure that every second piece stands between two values.
     pieces = _SAME_IN_JSON.split(f'"" {text}\n""')
     pieces = pieces[2:-2]
-    pieces[::2] = map(_BETWEEN.__getitem__, pieces[::2])
+    pieces[::2] = map(_GAP_CACHE.__getitem__, pieces[::2])
     if '"' in text:
-        pieces[1::2] = [_in_one(piece) for piece in pieces[1::2]]
+        pieces[1::2] = [_literal_to_json(piece) for piece in pieces[1::2]]
         translated = "".join(pieces)
     else:
         translated = "".join(pieces).replace(" ", ",")
     return f"[{translated[1:-1]}]".encode()
 
 
-def _in_one(piece: str) -> str:
+def _literal_to_json(piece: str) -> str:
     """Translate an EDN string, or a run of integers such as ``1 2 3``, to JSON."""
     if piece[0] != '"':
         return piece.replace(" ", ",")
-    return piece if piece.isprintable() else _CONTROL.sub(_escaped, piece)
+    return piece if piece.isprintable() else _CONTROL.sub(_escape, piece)
 
 
-def _escaped(control: re.Match[str]) -> str:
+def _escape(control: re.Match[str]) -> str:
     return f"\\u{ord(control[0]):04x}"
 
 
-class _Translations(dict[str, str]):
-    """A cache of ``_translated``: it maps pieces of EDN to JSON, and is filled on demand."""
+class _TranslationCache(dict[str, str]):
+    """A cache of ``_translate_gap``: it maps pieces of EDN to JSON, and is filled on demand."""
 
     def __missing__(self, text: str) -> str:
-        if len(self) > _REMEMBERED_MAX:
+        if len(self) > _CACHE_ENTRIES_MAX:
             self.clear()
-        translated = self[text] = _translated(text)
+        translated = self[text] = _translate_gap(text)
         return translated
 
 
-_BETWEEN: Final = _Translations()
+_GAP_CACHE: Final = _TranslationCache()
 
 
-def _translated(text: str) -> str:
+def _translate_gap(text: str) -> str:
     """Translate a piece of EDN, such as ``, :value [[:r``, to JSON.
 
     A piece is what lies between one string or integer and the next.
     """
     parts: list[str] = []
     follows_value = True
-    at = int(text.startswith(":"))  # JSON has a colon right after the name of a field.
-    while at < len(text):
-        token = _TOKEN.match(text, at)
+    offset = int(text.startswith(":"))  # JSON has a colon right after the name of a field.
+    while offset < len(text):
+        token = _TOKEN.match(text, offset)
         if token is None:
-            raise ValueError(text[at:])
-        at = token.end()
+            raise ValueError(text[offset:])
+        offset = token.end()
         kind = token.lastgroup
         if kind in ("blank", "tag"):
             continue
@@ -179,18 +179,18 @@ def _atom(text: str) -> str:
 _CONSTANTS: Final = {"nil": "null", "null": "null", "true": "true", "false": "false"}
 
 
-def _plain(value: Any) -> Data:
+def _to_data(value: Any) -> Data:
     """Convert EDN that was translated to JSON, and decoded, into plain data.
 
     The translation encodes a map as ``{"": [key, value, ...]}`` and a set as ``{"#": [...]}``.
     """
     if type(value) is list:
-        return [_plain(item) if type(item) in _COLLECTIONS else item for item in value]
+        return [_to_data(item) if type(item) in _COLLECTIONS else item for item in value]
     if type(value) is not dict:
         return value  # type: ignore[no-any-return]  # A JSON scalar.
     if "#" in value:
-        return Members(_plain(value["#"]))  # type: ignore[arg-type]  # The argument is a list.
-    return _map(_plain(value[""]))  # type: ignore[arg-type]  # The argument is a list.
+        return EdnSet(_to_data(value["#"]))  # type: ignore[arg-type]  # The argument is a list.
+    return _map(_to_data(value[""]))  # type: ignore[arg-type]  # The argument is a list.
 
 
 _COLLECTIONS: Final = frozenset({list, dict})
@@ -198,13 +198,13 @@ _COLLECTIONS: Final = frozenset({list, dict})
 
 def _map(items: list[Data]) -> dict[Data, Data]:
     try:
-        made = dict(zip(items[::2], items[1::2], strict=True))
+        result = dict(zip(items[::2], items[1::2], strict=True))
     except TypeError:  # A key is a collection.
-        names = [in_edn(key) if isinstance(key, list | dict) else key for key in items[::2]]
-        made = dict(zip(names, items[1::2], strict=True))
-    if 2 * len(made) != len(items):
+        names = [to_edn(key) if isinstance(key, list | dict) else key for key in items[::2]]
+        result = dict(zip(names, items[1::2], strict=True))
+    if 2 * len(result) != len(items):
         raise ValueError("a key occurs twice in one map")
-    return made
+    return result
 
 
 # --- exact -------------------------------------------------------------------------
@@ -224,92 +224,92 @@ class Span:
 
 
 @dataclass(slots=True)
-class _Open:
+class _OpenCollection:
     """A collection that is not closed yet: its bracket, its position, and its items so far."""
 
     opening: str
-    at: int
+    offset: int
     items: list[str] = field(default_factory=list)
 
 
-def spans(text: str) -> Iterator[Span]:
+def scan_spans(text: str) -> Iterator[Span]:
     """Yield the position of each top-level value in ``text``, except an unfinished last one.
 
     Raises:
-        Fault: The text is wrong.  The error has the position of the first wrong character.
+        EdnSyntaxError: The text is wrong.  The error has the position of the first wrong character.
     """
-    opened: list[_Open] = []
+    stack: list[_OpenCollection] = []
     span = Span(0)
-    at = 0
-    while at < len(text):
-        token = _TOKEN.match(text, at)
+    offset = 0
+    while offset < len(text):
+        token = _TOKEN.match(text, offset)
         if token is None:
-            if text[at] == '"':
+            if text[offset] == '"':
                 return  # The string may continue in the next piece of the file.
-            raise Fault(f"{text[at : at + 20]!r} is not allowed here", at)
-        begin = at
-        at = token.end()
+            raise EdnSyntaxError(f"{text[offset : offset + 20]!r} is not allowed here", offset)
+        begin = offset
+        offset = token.end()
         kind = token.lastgroup
         if kind in ("blank", "tag"):
             continue
         if kind == "close":
-            _close(opened, token[0], begin)
+            _close(stack, token[0], begin)
         else:
-            _require_readable(token[0], kind or "", begin)
-            if not opened:
+            _validate_token(token[0], kind or "", begin)
+            if not stack:
                 span = Span(begin)
             else:
-                _add(opened, span, token[0], begin)
+                _add(stack, span, token[0], begin)
             if kind == "open":
-                opened.append(_Open(token[0], begin))
-                if len(opened) > DEPTH_MAX:
-                    raise Fault(f"values are nested deeper than {DEPTH_MAX} levels", begin)
-        if not opened:
-            span.end = at
+                stack.append(_OpenCollection(token[0], begin))
+                if len(stack) > DEPTH_MAX:
+                    raise EdnSyntaxError(f"values are nested deeper than {DEPTH_MAX} levels", begin)
+        if not stack:
+            span.end = offset
             yield span
 
 
-def unfinished_error(text: str) -> Fault:
+def unfinished_error(text: str) -> EdnSyntaxError:
     """Return the error for a text that ends in the middle of a value."""
-    at = 0
-    while token := _TOKEN.match(text, at):
-        at = token.end()
-    if at < len(text):
-        return Fault("a string lacks its closing quote", at)
-    return Fault("the text ends in the middle of a value", len(text.rstrip()))
+    offset = 0
+    while token := _TOKEN.match(text, offset):
+        offset = token.end()
+    if offset < len(text):
+        return EdnSyntaxError("a string lacks its closing quote", offset)
+    return EdnSyntaxError("the text ends in the middle of a value", len(text.rstrip()))
 
 
-def _add(opened: list[_Open], span: Span, text: str, at: int) -> None:
+def _add(stack: list[_OpenCollection], span: Span, text: str, offset: int) -> None:
     """Add an item to the innermost list, set or map that has not been closed yet."""
-    items = opened[-1].items
-    if opened[-1].opening == "{" and len(items) % 2 == 0 and text in items[::2]:
-        raise Fault(f"{text[:60]} occurs twice in one map", at)
+    items = stack[-1].items
+    if stack[-1].opening == "{" and len(items) % 2 == 0 and text in items[::2]:
+        raise EdnSyntaxError(f"{text[:60]} occurs twice in one map", offset)
     items.append(text)
-    if len(opened) == 1 and opened[0].opening == "{" and len(items) % 2 == 0:
-        span.fields.setdefault(items[-2].strip(':"'), at)
+    if len(stack) == 1 and stack[0].opening == "{" and len(items) % 2 == 0:
+        span.fields.setdefault(items[-2].strip(':"'), offset)
 
 
-def _close(opened: list[_Open], text: str, at: int) -> None:
-    if not opened or text not in _CLOSES[opened[-1].opening]:
-        raise Fault(f"{text!r} is not allowed here", at)
-    closed = opened.pop()
+def _close(stack: list[_OpenCollection], text: str, offset: int) -> None:
+    if not stack or text not in _CLOSES[stack[-1].opening]:
+        raise EdnSyntaxError(f"{text!r} is not allowed here", offset)
+    closed = stack.pop()
     if closed.opening == "{" and len(closed.items) % 2:
-        raise Fault("a map has a key without a value", at)
+        raise EdnSyntaxError("a map has a key without a value", offset)
 
 
-def _require_readable(text: str, kind: str, at: int) -> None:
-    """Raise a syntax error (``Fault``) if the token ``text``, found at ``at``, is malformed."""
+def _validate_token(text: str, kind: str, offset: int) -> None:
+    """Raise a syntax error (``EdnSyntaxError``) if the token ``text``, found at ``offset``, is malformed."""
     try:
         if kind == "string":
-            msgspec.json.decode(_in_one(text))
+            msgspec.json.decode(_literal_to_json(text))
         elif kind != "open":
             _atom(text)
     except msgspec.DecodeError as error:
-        raise Fault(
-            f"{text[:40]} has an unpaired surrogate or an unknown escape sequence", at
+        raise EdnSyntaxError(
+            f"{text[:40]} has an unpaired surrogate or an unknown escape sequence", offset
         ) from error
     except ValueError as error:
-        raise Fault(str(error), at) from error
+        raise EdnSyntaxError(str(error), offset) from error
 
 
 def without_comments(text: str) -> str:

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
 
-from hearsay.base.mounts import mounted_in, walk
+from hearsay.base.mounts import mount_points_under, walk
 from hearsay.nemesis.disks.power import inodes
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of
 
@@ -27,28 +27,28 @@ class DurableEntries:
         self._root = root
         self._pins: dict[Inode, int] = {}
         self._durable: _Listings = {}
-        self._at_rest: _Listings = {}
-        self._tied: dict[Inode, frozenset[Inode]] = {}
+        self._listings_at_stop: _Listings = {}
+        self._sync_groups: dict[Inode, frozenset[Inode]] = {}
 
     def __contains__(self, inode: Inode) -> bool:
         """Return whether a power loss may bring the file back, even if it has no name now."""
         return inode in self._pins
 
-    def rest(self) -> None:
-        self._at_rest = self._list(self._directories(self._root))
+    def on_stop(self) -> None:
+        self._listings_at_stop = self._list(self._directories(self._root))
 
-    def wake(self) -> None:
-        """Count the directories as synced that somebody else has changed since ``rest``."""
-        now = self._list(self._directories(self._root))
-        for directory, names in now.items():
-            if self._at_rest.get(directory) != names:
+    def on_start(self) -> None:
+        """Count the directories as synced that somebody else has changed since ``on_stop``."""
+        listings = self._list(self._directories(self._root))
+        for directory, names in listings.items():
+            if self._listings_at_stop.get(directory) != names:
                 self.sync(directory)
 
     def sync(self, directory: Inode) -> None:
         if directory not in self._pins:
             self._directories(self._root)  # It may be new.
         if directory in self._pins:
-            self._durable |= self._list(self._tied.get(directory, [directory]))
+            self._durable |= self._list(self._sync_groups.get(directory, [directory]))
 
     def sync_all(self) -> None:
         self._durable |= self._list(self._directories(self._root))
@@ -60,32 +60,34 @@ class DurableEntries:
         with suppress(FileNotFoundError, NotADirectoryError):  # The rename is going to fail.
             if old.is_relative_to(self._root):
                 ends = [self._pin(path.parent) for path in (old, new)]
-                group = frozenset(ends).union(*(self._tied.get(end, ()) for end in ends))
-                self._tied |= dict.fromkeys(group, group)
+                group = frozenset(ends).union(*(self._sync_groups.get(end, ()) for end in ends))
+                self._sync_groups |= dict.fromkeys(group, group)
             elif stat.S_ISDIR(old.lstat().st_mode):  # Its syncs out there were not followed.
                 self._durable |= self._list(self._directories(old))
 
     def forget_deleted(self) -> None:
         """Let go of the files that have no name, and would get none back."""
         named = {inode for names in self._durable.values() for inode in names.values()}
-        for inode in self._pins.keys() - named - self._tied.keys():
+        for inode in self._pins.keys() - named - self._sync_groups.keys():
             if not os.fstat(self._pins[inode]).st_nlink:
                 os.close(self._pins.pop(inode))
                 self._durable.pop(inode, None)
 
-    def roll_back(self, is_chosen: Callable[[Path], bool]) -> tuple[list[Path], dict[Inode, Inode]]:
+    def roll_back(
+        self, is_data_file: Callable[[Path], bool]
+    ) -> tuple[list[Path], dict[Inode, Inode]]:
         """Undo all creations, renames and deletions that were not synced; remove only chosen files.
 
         Returns:
             The paths that changed; and for each file that was made anew, the one that it replaces.
         """
-        wanted = dict(self._tree(self._root, self._pin(self._root), ()))
+        wanted = dict(self._walk_durable(self._root, self._pin(self._root), ()))
         undone = set()
         present = {}
         originals = {}
         for path, status in reversed(walk(self._root).items()):
             is_file = not stat.S_ISDIR(status.st_mode)
-            if self._stays(status, wanted.get(path)) or (is_file and not is_chosen(path)):
+            if self._survives(status, wanted.get(path)) or (is_file and not is_data_file(path)):
                 present[inode_of(status)] = path
             elif is_file:
                 path.unlink()
@@ -93,7 +95,7 @@ class DurableEntries:
             elif not any(path.iterdir()):
                 path.rmdir()
                 undone.add(path)
-        mounted = mounted_in(self._root)
+        mounted = mount_points_under(self._root)
         for path, inode in wanted.items():
             is_foreign = path.parent.resolve() != path.parent or mounted & set(path.parents)
             if not os.path.lexists(path) and path.parent.is_dir() and not is_foreign:
@@ -103,10 +105,10 @@ class DurableEntries:
         return sorted(undone), originals
 
     def close(self) -> None:
-        """Forget everything; the next ``wake`` counts all entries as synced."""
+        """Forget everything; the next ``on_start`` counts all entries as synced."""
         while self._pins:
             os.close(self._pins.popitem()[1])
-        self._durable, self._at_rest, self._tied = {}, {}, {}
+        self._durable, self._listings_at_stop, self._sync_groups = {}, {}, {}
 
     def _pin(self, path: Path) -> Inode:
         descriptor = inodes.pin(path)
@@ -126,26 +128,29 @@ class DurableEntries:
     def _list(self, directories: Iterable[Inode]) -> _Listings:
         """List them until nothing changes: a rename that is under way can hide both its names."""
         before: _Listings | None = None
-        while (now := {each: dict(self._names(each)) for each in directories}) != before:
-            before = dict(now)
-        return dict(now)
+        while (listings := {each: dict(self._names(each)) for each in directories}) != before:
+            before = dict(listings)
+        return dict(listings)
 
     def _names(self, directory: Inode) -> Iterator[tuple[str, Inode]]:
-        with suppress(FileNotFoundError), os.scandir(inodes.path_of(self._pins[directory])) as all_:
-            for entry in all_:
+        with (
+            suppress(FileNotFoundError),
+            os.scandir(inodes.path_of(self._pins[directory])) as entries,
+        ):
+            for entry in entries:
                 if entry.is_symlink() or entry.is_file() or entry.is_dir():
                     with suppress(FileNotFoundError):
                         yield entry.name, self._pin(Path(entry))
 
-    def _tree(
-        self, path: Path, inode: Inode, above: tuple[Inode, ...]
+    def _walk_durable(
+        self, path: Path, inode: Inode, ancestors: tuple[Inode, ...]
     ) -> Iterator[tuple[Path, Inode]]:
         for name, child in self._durable.get(inode, {}).items():
-            if child not in above:
+            if child not in ancestors:
                 yield path / name, child
-                yield from self._tree(path / name, child, (*above, inode))
+                yield from self._walk_durable(path / name, child, (*ancestors, inode))
 
-    def _stays(self, status: os.stat_result, wanted: Inode | None) -> bool:
+    def _survives(self, status: os.stat_result, wanted: Inode | None) -> bool:
         if stat.S_ISDIR(status.st_mode):
             return wanted is not None and stat.S_ISDIR(os.fstat(self._pins[wanted]).st_mode)
         is_followed = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)
@@ -162,8 +167,8 @@ class DurableEntries:
             path.hardlink_to(other_name)
         else:
             with (
-                inodes.unlocked(inodes.path_of(pin)) as source,
-                inodes.opened(path, os.O_RDWR | os.O_CREAT | os.O_EXCL) as target,
+                inodes.force_open(inodes.path_of(pin)) as source,
+                inodes.open_fd(path, os.O_RDWR | os.O_CREAT | os.O_EXCL) as target,
             ):
                 inodes.mirror(source, target)
         os.lchown(path, status.st_uid, status.st_gid)

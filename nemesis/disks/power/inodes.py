@@ -12,20 +12,20 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from hearsay.nemesis.disks.power.torn_writes import SECTOR
+from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
 
 Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
 
-CHUNK: Final = 1 << 20
-_SELECTABLE: Final = 1024
+CHUNK_BYTES: Final = 1 << 20
+_FD_SETSIZE: Final = 1024
 
 
 def inode_of(status: os.stat_result) -> Inode:
     return status.st_dev, status.st_ino
 
 
-def status_of(path: Path) -> os.stat_result | None:
+def try_lstat(path: Path) -> os.stat_result | None:
     """Return ``None`` if there is no such file, or none that the node could open."""
     try:
         return path.lstat()
@@ -35,17 +35,17 @@ def status_of(path: Path) -> os.stat_result | None:
 
 def pin(path: Path) -> int:
     """Return a descriptor that keeps the file or link at ``path``, and its inode number, alive."""
-    with opened(path, os.O_PATH | os.O_NOFOLLOW) as descriptor:
-        return set_aside(descriptor)
+    with open_fd(path, os.O_PATH | os.O_NOFOLLOW) as descriptor:
+        return dup_high(descriptor)
 
 
-def set_aside(descriptor: int) -> int:
+def dup_high(descriptor: int) -> int:
     """Return a duplicate with a high number, or raise ``OSError`` if those are used up.
 
     The low ones are left to the rest of the run; clients that use ``select`` can take no others.
     """
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, min(_SELECTABLE, limit // 2))
+    return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, min(_FD_SETSIZE, limit // 2))
 
 
 def path_of(descriptor: int) -> Path:
@@ -54,7 +54,7 @@ def path_of(descriptor: int) -> Path:
 
 
 @contextmanager
-def opened(path: Path, flags: int) -> Iterator[int]:
+def open_fd(path: Path, flags: int) -> Iterator[int]:
     descriptor = os.open(path, flags, 0o600)
     try:
         yield descriptor
@@ -63,12 +63,12 @@ def opened(path: Path, flags: int) -> Iterator[int]:
 
 
 @contextmanager
-def unlocked(path: Path) -> Iterator[int]:
+def force_open(path: Path) -> Iterator[int]:
     """Open a file of a dead node for reading and writing, even if its mode forbids that."""
     mode = stat.S_IMODE(path.stat().st_mode)
     path.chmod(mode | stat.S_IRUSR | stat.S_IWUSR)
     try:
-        with opened(path, os.O_RDWR) as descriptor:
+        with open_fd(path, os.O_RDWR) as descriptor:
             yield descriptor
     finally:
         path.chmod(mode)
@@ -92,12 +92,12 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
 
     What is a hole or merely preallocated in both is skipped. Beyond its end, a file has zeros.
     """
-    for file in (one, other):  # Preallocated space that was read ahead would count as data.
-        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_RANDOM)
+    for fd in (one, other):  # Preallocated space that was read ahead would count as data.
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
     for start, end in _extents(one, other, size):
-        for offset in range(start, end, CHUNK):
-            length = min(CHUNK, end - offset)
-            first, second = (os.pread(file, length, offset) for file in (one, other))
+        for offset in range(start, end, CHUNK_BYTES):
+            length = min(CHUNK_BYTES, end - offset)
+            first, second = (os.pread(fd, length, offset) for fd in (one, other))
             # The kernel goes on with a readahead that the node began, up to the end of the file.
             # Zeros in the first range may really be on the disk, and are dear to read again.
             if start and first == bytes(length):
@@ -105,9 +105,9 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
             yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")
 
 
-def write_at(file: int, data: bytes, offset: int) -> None:
+def write_at(fd: int, data: bytes, offset: int) -> None:
     while data:
-        written = os.pwrite(file, data, offset)
+        written = os.pwrite(fd, data, offset)
         data = data[written:]
         offset = offset + written
 
@@ -116,15 +116,15 @@ def _extents(one: int, other: int, size: int) -> Iterator[tuple[int, int]]:
     """Yield the starts and ends of the ranges in which either file has data."""
     end = 0
     while end < size:
-        start, end = min(_next_extent(file, end, size) for file in (one, other))
-        end += -end % SECTOR  # One of the files may end within a sector.
+        start, end = min(_next_extent(fd, end, size) for fd in (one, other))
+        end += -end % SECTOR_BYTES  # One of the files may end within a sector.
         yield start, min(end, size)
 
 
-def _next_extent(file: int, offset: int, size: int) -> tuple[int, int]:
+def _next_extent(fd: int, offset: int, size: int) -> tuple[int, int]:
     try:
-        start = os.lseek(file, offset, os.SEEK_DATA)
-        return start, os.lseek(file, start, os.SEEK_HOLE)
+        start = os.lseek(fd, offset, os.SEEK_DATA)
+        return start, os.lseek(fd, start, os.SEEK_HOLE)
     except OSError as error:
         if error.errno != errno.ENXIO:
             raise

@@ -23,18 +23,18 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.mounts import mounted_in, walk
+from hearsay.base.mounts import mount_points_under, walk
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
 from hearsay.nemesis.disks.power.durable_entries import DurableEntries
-from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
+from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.evidence import Evidence
 
-_BEHIND: Final = "synced too often to be followed"
+_STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
-_NAMED_MAX: Final = 4
+_LISTED_FILES_MAX: Final = 4
 
 
 class PageCache:
@@ -43,7 +43,7 @@ class PageCache:
     def __init__(
         self,
         directory: Path,
-        is_chosen: Callable[[Path], bool],
+        is_data_file: Callable[[Path], bool],
         clock: Callable[[], float],
         *,
         loses_entries: bool,
@@ -52,94 +52,96 @@ class PageCache:
 
         Args:
             directory: Absolute and resolved. The copies are kept in its parent.
-            is_chosen: Returns whether a file may hold data, wherever it lies.
+            is_data_file: Returns whether a file may hold data, wherever it lies.
             clock: Returns seconds.
             loses_entries: Whether creations, renames and deletions need a sync of their directory.
         """
         self._directory = directory
-        self._is_chosen = is_chosen
+        self._is_data_file = is_data_file
         self._clock = clock
         self._entries = DurableEntries(directory) if loses_entries else None
         self._copies: dict[Inode, DurableCopy] = {}
-        self._uncopied: dict[Inode, str] = {}
+        self._copy_errors: dict[Inode, str] = {}
         """The reason for each file of which no copy could be made."""
         self._creating: set[Path] = set()
         self._outside: set[Path] = set()
         """The files out of reach that the node has opened for writing."""
-        self._data: set[Path] = set()
-        self._serves_since = 0.0
-        self._at_rest: Mapping[Inode, object] | None = {}
+        self._data_files: set[Path] = set()
+        self._serving_since_s = 0.0
+        self._stamps_at_stop: Mapping[Inode, object] | None = {}
         """While the node is down: the marks by which to see whether a file is changed."""
 
     @property
     def watched(self) -> Collection[Inode]:
         return tuple(self._copies)
 
-    def wake(self, now: datetime) -> None:
+    def on_start(self, now: datetime) -> None:
         """Call this just before the node starts."""
-        self.rest()
-        for inode, marks in (self._at_rest or {}).items():
-            if marks != self._marks(inode):
+        self.on_stop()
+        for inode, stamp in (self._stamps_at_stop or {}).items():
+            if stamp != self._stamp(inode):
                 self._copies.pop(inode).close()
-        self._at_rest = None
-        self._uncopied = {}
-        self.serve(now)
+        self._stamps_at_stop = None
+        self._copy_errors = {}
+        self.on_serving(now)
         if self._entries is not None:
-            self._entries.wake()
+            self._entries.on_start()
 
-    def serve(self, now: datetime) -> None:
+    def on_serving(self, now: datetime) -> None:
         """Note that the node's start is over: what it writes from ``now`` on is data."""
-        self._serves_since = now.timestamp()
+        self._serving_since_s = now.timestamp()
 
-    def rest(self) -> None:
+    def on_stop(self) -> None:
         """Call this when the node is dead, before anybody else touches its files."""
-        if self._at_rest is None:
+        if self._stamps_at_stop is None:
             self.find_created()
             self._creating.clear()
-            self._settle()
-            self._at_rest = {inode: self._marks(inode) for inode in self._copies}
-            self._data.update(filter(self._holds_data, (*walk(self._directory), *self._outside)))
+            self._copy_completed_writes()
+            self._stamps_at_stop = {inode: self._stamp(inode) for inode in self._copies}
+            self._data_files.update(
+                filter(self._holds_data, (*walk(self._directory), *self._outside))
+            )
             if self._entries is not None:
-                self._entries.rest()
+                self._entries.on_stop()
 
     def open(self, path: Path, *, creates: bool) -> None:
         """Note that the node is about to open ``path`` for writing."""
         if not path.is_relative_to(self._directory):
             self._outside.add(path)
-        elif (status := status_of(path)) is not None:
+        elif (status := try_lstat(path)) is not None:
             self._watch(path, status, is_new=False)
-        elif creates and status_of(path.parent) is not None:
+        elif creates and try_lstat(path.parent) is not None:
             self._creating.add(path)
 
     def find_created(self) -> None:
         """Watch the files that have come into being; call this before noting any other call."""
         for path in tuple(self._creating):
-            if (status := status_of(path)) is not None:
+            if (status := try_lstat(path)) is not None:
                 self._creating.remove(path)
                 self._watch(path, status, is_new=True)
 
-    def name(self, old: Path, new: Path, *, moves: bool) -> None:
+    def rename_or_link(self, old: Path, new: Path, *, is_rename: bool) -> None:
         """Note that the node is about to rename or link a file."""
         # What appears there now is not a new, empty file.
         self._creating = {path for path in self._creating if not path.is_relative_to(new)}
         if old in self._outside:
             self._outside.add(new)
-        if moves and self._entries is not None and self._is_within_reach(new):
+        if is_rename and self._entries is not None and self._is_in_directory(new):
             self._entries.move(old, new)
 
-    def change(self, inode: Inode, how: Callable[[DurableCopy], None]) -> None:
-        """Apply ``how`` to the copy of a file, if it is watched."""
+    def change(self, inode: Inode, update: Callable[[DurableCopy], None]) -> None:
+        """Apply ``update`` to the copy of a file, if it is watched."""
         if inode in self._copies:
-            with self._trying(inode):
-                how(self._copies[inode])
+            with self._drop_copy_on_error(inode):
+                update(self._copies[inode])
 
-    def sync(self, files: Iterable[Inode], *, at_any_cost: bool) -> None:
+    def sync(self, files: Iterable[Inode], *, force: bool) -> None:
         """Count the files as synced.  A copy that is too dear just now is left for ``catch_up``."""
         for inode in files:
             if (copy := self._copies.get(inode)) is not None:
-                copy.is_behind = True
-                if at_any_cost or copy.is_affordable(self._clock()):
-                    with self._trying(inode):
+                copy.is_stale = True
+                if force or copy.is_within_budget(self._clock()):
+                    with self._drop_copy_on_error(inode):
                         copy.update(self._clock())
 
     def sync_directory(self, directory: Inode | None) -> None:
@@ -151,79 +153,79 @@ class PageCache:
         else:
             self._entries.sync(directory)
 
-    def is_behind(self, inode: Inode) -> bool:
-        return inode in self._copies and self._copies[inode].is_behind
+    def is_stale(self, inode: Inode) -> bool:
+        return inode in self._copies and self._copies[inode].is_stale
 
-    def catch_up(self, *, at_any_cost: bool = False) -> None:
+    def catch_up(self, *, force: bool = False) -> None:
         """Make the copies that were put off, and drop those of deleted files; call this often."""
-        self.sync(filter(self.is_behind, self.watched), at_any_cost=at_any_cost)
-        if self._at_rest is not None:
+        self.sync(filter(self.is_stale, self.watched), force=force)
+        if self._stamps_at_stop is not None:
             return
-        self._settle()
+        self._copy_completed_writes()
         if self._entries is not None:
             self._entries.forget_deleted()
         for inode in self.watched:
             may_return = self._entries is not None and inode in self._entries
-            if not may_return and not os.fstat(self._copies[inode].pin).st_nlink:
+            if not may_return and not os.fstat(self._copies[inode].pin_fd).st_nlink:
                 self._copies.pop(inode).close()
 
-    def lose(self, torn: Tearing, rng: random.Random) -> Evidence:
+    def discard_unsynced(self, torn: Tearing, rng: random.Random) -> Evidence:
         """Discard what the dead node had not synced. All that remains is durable."""
-        self.rest()
+        self.on_stop()
         undone: Sequence[Path] = ()
         originals: Mapping[Inode, Inode] = {}
         if self._entries is not None:
-            undone, originals = self._entries.roll_back(self._is_chosen)
+            undone, originals = self._entries.roll_back(self._is_data_file)
         losses: dict[Path, Loss | None] = {}
-        left_alone = defaultdict(list)
+        skipped = defaultdict(list)
         for path, found, is_shared in self._files():
             inode = originals.get(found, found)
             if inode not in self._copies:
-                if path in self._data:
-                    left_alone[self._uncopied.get(inode, _UNSEEN)].append(path)
-            elif is_shared or self.is_behind(inode):
-                left_alone[_SHARED if is_shared else _BEHIND].append(path)
+                if path in self._data_files:
+                    skipped[self._copy_errors.get(inode, _UNSEEN)].append(path)
+            elif is_shared or self.is_stale(inode):
+                skipped[_SHARED if is_shared else _STALE].append(path)
             else:
                 losses[path] = self._copies[inode].roll_back(path, torn, rng)
-        for path in sorted(self._data & self._outside):
-            if path.exists() and not self._is_within_reach(path):
-                left_alone[_OUTSIDE].append(path)
-        did = self._evidence(losses, undone, left_alone)
+        for path in sorted(self._data_files & self._outside):
+            if path.exists() and not self._is_in_directory(path):
+                skipped[_OUTSIDE].append(path)
+        evidence = self._evidence(losses, undone, skipped)
         self.close()
-        return did
+        return evidence
 
     def close(self) -> None:
         """Count everything as durable, and free the copies.  The node must be dead."""
         while self._copies:
             self._copies.popitem()[1].close()
-        self._at_rest, self._data, self._outside = {}, set(), set()
+        self._stamps_at_stop, self._data_files, self._outside = {}, set(), set()
         if self._entries is not None:
             self._entries.close()
 
-    def _is_within_reach(self, path: Path) -> bool:
+    def _is_in_directory(self, path: Path) -> bool:
         if not path.is_relative_to(self._directory):
             return False
-        return not any(map(path.is_relative_to, mounted_in(self._directory)))
+        return not any(map(path.is_relative_to, mount_points_under(self._directory)))
 
     def _holds_data(self, path: Path) -> bool:
-        if (status := status_of(path)) is None or not stat.S_ISREG(status.st_mode):
+        if (status := try_lstat(path)) is None or not stat.S_ISREG(status.st_mode):
             return False
-        is_written = status.st_size > 0 and status.st_mtime > self._serves_since
-        return is_written and self._is_chosen(path)
+        is_written = status.st_size > 0 and status.st_mtime > self._serving_since_s
+        return is_written and self._is_data_file(path)
 
-    def _settle(self) -> None:
+    def _copy_completed_writes(self) -> None:
         for inode in self.watched:
-            self.change(inode, DurableCopy.settle)
+            self.change(inode, DurableCopy.copy_completed_writes)
 
     def _watch(self, path: Path, status: os.stat_result, *, is_new: bool) -> None:
         inode = inode_of(status)
         if stat.S_ISREG(status.st_mode) and inode not in self._copies:
-            with self._trying(inode):
-                if not self._is_within_reach(path):
+            with self._drop_copy_on_error(inode):
+                if not self._is_in_directory(path):
                     self._outside.add(path)
                     return
                 copy = DurableCopy(path, self._directory.parent)
-                if inode_of(os.fstat(copy.pin)) != inode:  # Another thread has just replaced it.
+                if inode_of(os.fstat(copy.pin_fd)) != inode:  # Another thread has just replaced it.
                     copy.close()
                     return
                 self._copies[inode] = copy
@@ -231,16 +233,16 @@ class PageCache:
                     copy.update(self._clock())
 
     @contextmanager
-    def _trying(self, inode: Inode) -> Iterator[None]:
+    def _drop_copy_on_error(self, inode: Inode) -> Iterator[None]:
         try:
             yield
         except OSError as error:
-            self._uncopied[inode] = f"no copy could be made: {error.strerror}"
+            self._copy_errors[inode] = f"no copy could be made: {error.strerror}"
             if inode in self._copies:
                 self._copies.pop(inode).close()
 
-    def _marks(self, inode: Inode) -> object:
-        status = os.fstat(self._copies[inode].pin)
+    def _stamp(self, inode: Inode) -> object:
+        status = os.fstat(self._copies[inode].pin_fd)
         return status.st_size, status.st_mtime_ns
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
@@ -251,39 +253,51 @@ class PageCache:
             if stat.S_ISREG(found[path].st_mode):
                 names[inode_of(found[path])].append(path)
         for inode, paths in names.items():
-            if chosen := list(filter(self._is_chosen, paths)):
+            if chosen := list(filter(self._is_data_file, paths)):
                 yield chosen[0], inode, found[chosen[0]].st_nlink > len(paths)
 
     def _evidence(
         self,
         losses: Mapping[Path, Loss | None],
         undone: Sequence[Path],
-        left_alone: Mapping[str, Sequence[Path]],
+        skipped: Mapping[str, Sequence[Path]],
     ) -> Evidence:
         lost = {path: loss for path, loss in losses.items() if loss is not None}
-        hit = [path for path in sorted(lost, key=lambda path: -lost[path].lost) if lost[path].lost]
-        said = []
+        hit = [
+            path
+            for path in sorted(lost, key=lambda path: -lost[path].lost_sectors)
+            if lost[path].lost_sectors
+        ]
+        parts = []
         if hit:
-            count = sum(loss.lost for loss in lost.values())
-            unsynced = sum(loss.unsynced for loss in lost.values())
-            said.append(f"lost {count:,} of {unsynced:,} unsynced sectors of {self._list(hit)}")
-        if resized := [path for path in lost if not lost[path].lost]:
-            said.append(f"lost the new size of {self._list(resized)}")
+            count = sum(loss.lost_sectors for loss in lost.values())
+            unsynced = sum(loss.unsynced_sectors for loss in lost.values())
+            parts.append(
+                f"lost {count:,} of {unsynced:,} unsynced sectors of {self._format_paths(hit)}"
+            )
+        if resized := [path for path in lost if not lost[path].lost_sectors]:
+            parts.append(f"lost the new size of {self._format_paths(resized)}")
         if undone:
-            said.append(f"lost the changes to the names {self._list(undone)}")
-        reached = self._data & {*losses, *undone}
-        missed = self._data.intersection(chain.from_iterable(left_alone.values()))
-        if not said:
-            why = "all was synced" if reached else "no data that it wrote were within reach"
-            said.append(f"lost nothing, because {why}")
+            parts.append(f"lost the changes to the names {self._format_paths(undone)}")
+        reached = self._data_files & {*losses, *undone}
+        missed = self._data_files.intersection(chain.from_iterable(skipped.values()))
+        if not parts:
+            reason = "all was synced" if reached else "no data that it wrote were within reach"
+            parts.append(f"lost nothing, because {reason}")
         elif not reached:
-            said.append("had written no data since its start")
-        said += [f"kept {self._list(paths)} ({why})" for why, paths in left_alone.items()]
+            parts.append("had written no data since its start")
+        parts += [
+            f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
+        ]
         return Evidence(
-            f"{self._directory.name} {', and '.join(said)}", bool(reached and not missed)
+            f"{self._directory.name} {', and '.join(parts)}", bool(reached and not missed)
         )
 
-    def _list(self, paths: Sequence[Path]) -> str:
+    def _format_paths(self, paths: Sequence[Path]) -> str:
         prefix = f"{self._directory}/"
-        named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_NAMED_MAX])
-        return named + (f" and {len(paths) - _NAMED_MAX:,} more" if len(paths) > _NAMED_MAX else "")
+        named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_LISTED_FILES_MAX])
+        return named + (
+            f" and {len(paths) - _LISTED_FILES_MAX:,} more"
+            if len(paths) > _LISTED_FILES_MAX
+            else ""
+        )

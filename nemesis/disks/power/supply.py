@@ -22,33 +22,33 @@ from hearsay.base.globs import matches
 from hearsay.base.mounts import walk
 from hearsay.base.wall_clock import monotonic_seconds, pause, utc_now
 from hearsay.nemesis.conditions import Tearing
-from hearsay.nemesis.disks.damage import name_in
+from hearsay.nemesis.disks.damage import relative_name
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
-from hearsay.nemesis.disks.power.inodes import Inode, inode_of, status_of
+from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.disks.power.page_cache import PageCache
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, Interference, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
 
-_FAILING_S: Final = 0.1
+_SYNC_STALL_S: Final = 0.1
 """For how long the nodes live on while no sync returns, as if the disk went first.
 
 A sync takes so little time that a kill alone would seldom find anything unsynced, and would hardly
 ever catch a program that answers before its sync is through.
 """
 
-_TO_WRITE: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
+_WRITE_FLAGS: Final = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
 _LINKS: Final = ("link", "linkat")
 _TRAPS: Final = (
     *traps_of((*SYNCS, *WRITES, *RENAMES, *_LINKS, "truncate", "ftruncate", "fallocate")),
     *traps_of(("openat2", "creat", "io_submit", "io_uring_setup")),
-    Trap("open").when(1, _TO_WRITE),
-    Trap("openat").when(2, _TO_WRITE),
+    Trap("open").when(1, _WRITE_FLAGS),
+    Trap("openat").when(2, _WRITE_FLAGS),
 )
-_PAST_THE_CACHE: Final = (
+_CACHE_BYPASS_TRAPS: Final = (
     Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
     Trap("open").when(1, os.O_DIRECT),
     Trap("openat").when(2, os.O_DIRECT),
@@ -56,7 +56,7 @@ _PAST_THE_CACHE: Final = (
     Trap("fadvise64").when(3, os.POSIX_FADV_DONTNEED),
 )
 """After these calls a node may write pages again unseen, or take what it reads for the disk's."""
-_KEEP_SIZE: Final = 1
+_FALLOC_FL_KEEP_SIZE: Final = 1
 """The only mode of ``fallocate`` that changes no data."""
 _SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/")
 """Files outside a node's directory that its runtime writes, and that hold no data."""
@@ -65,14 +65,14 @@ _NO_IO_URING: Final = (
 )
 
 
-async def fail_together(supplies: Sequence[PowerSupply]) -> None:
+async def stall_all_syncs(supplies: Sequence[PowerSupply]) -> None:
     """Stop the syncs of several nodes at once; return when it is time to kill those nodes."""
-    are_behind = [supply.fail() for supply in supplies]
-    if any(are_behind):
-        await pause(_FAILING_S)  # A copy is most exact if it is made at a sync.
+    are_stale = [supply.stall_syncs() for supply in supplies]
+    if any(are_stale):
+        await pause(_SYNC_STALL_S)  # A copy is most exact if it is made at a sync.
         for supply in supplies:
             await asyncio.to_thread(supply.catch_up)
-    await pause(_FAILING_S)
+    await pause(_SYNC_STALL_S)
 
 
 class PowerSupply:
@@ -83,63 +83,63 @@ class PowerSupply:
 
         If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
         """
-        self.traps: Final = (*_TRAPS, *(_PAST_THE_CACHE if syncs_fail else ()))
+        self.traps: Final = (*_TRAPS, *(_CACHE_BYPASS_TRAPS if syncs_fail else ()))
         self._directory = directory = directory.resolve()
         self._patterns = tuple(files.durable)
         self._cache = PageCache(
-            directory, self._is_chosen, monotonic_seconds, loses_entries=files.syncs_directories
+            directory, self._is_data_file, monotonic_seconds, loses_entries=files.syncs_directories
         )
         self._lock = threading.Lock()
         self._syncs_fail = syncs_fail
-        self._untold: set[tuple[int, int | None]] = set()
+        self._unnotified_fds: set[tuple[int, int | None]] = set()
         """The other descriptors of a file whose sync has failed, as (process, number)."""
-        self._follows_writes = False
+        self._tracks_writes = False
         self._is_failing = False
-        self._is_blind = False
-        self._does_without_io_uring = False
+        self._was_denied_access = False
+        self._has_refused_io_uring = False
 
-    def wake(self) -> None:
+    def on_start(self) -> None:
         """Call this just before the node starts."""
         with self._lock:
             self._is_failing = False
-            self._cache.wake(utc_now())
+            self._cache.on_start(utc_now())
 
-    def serve(self) -> None:
+    def on_serving(self) -> None:
         """Call this when the node has started: what it writes from now on counts as its data."""
-        self._cache.serve(utc_now())
+        self._cache.on_serving(utc_now())
 
-    def rest(self) -> None:
+    def on_stop(self) -> None:
         """Call this when the node is dead, before anybody else touches its files."""
         with self._lock:
-            self._cache.rest()
+            self._cache.on_stop()
 
     def write_back(self) -> None:
         """Count the present contents of all files as durable, as if a long time had passed."""
         with self._lock:
             self._cache.find_created()
-            self._cache.sync(self._cache.watched, at_any_cost=True)
-            self._cache.serve(utc_now())
+            self._cache.sync(self._cache.watched, force=True)
+            self._cache.on_serving(utc_now())
 
     def catch_up(self) -> None:
         """Make the copies that were put off; call this often."""
         with self._lock:
-            self._cache.catch_up(at_any_cost=self._is_failing)
+            self._cache.catch_up(force=self._is_failing)
 
-    def fail(self) -> bool:
+    def stall_syncs(self) -> bool:
         """Let no sync return until the node's next start; return whether a copy is behind."""
         with self._lock:
             self._is_failing = True
-            return any(map(self._cache.is_behind, self._cache.watched))
+            return any(map(self._cache.is_stale, self._cache.watched))
 
     def cut(self, torn: Tearing, rng: random.Random) -> Evidence:
         """Discard what the dead node had not synced."""
         with self._lock:
-            if not self._is_blind:
-                return self._cache.lose(torn, rng)
+            if not self._was_denied_access:
+                return self._cache.discard_unsynced(torn, rng)
             self._cache.close()
-            self._is_blind = False
-        why = "one of its processes does not let Hearsay see which files it syncs; run as root"
-        return Evidence(f"{self._directory.name} lost nothing, because {why}", effect=False)
+            self._was_denied_access = False
+        reason = "one of its processes does not let Hearsay see which files it syncs; run as root"
+        return Evidence(f"{self._directory.name} lost nothing, because {reason}", effect=False)
 
     def close(self) -> None:
         with self._lock:
@@ -147,22 +147,22 @@ class PowerSupply:
 
     def fail_sync(self, call: SystemCall) -> None:
         """Note that ``call``, a sync of one file, has failed."""
-        if call.name not in ("fsync", "fdatasync") or (status := call.status()) is None:
+        if call.name not in ("fsync", "fdatasync") or (status := call.fstat()) is None:
             return
-        writers = tree.writing(os.getpid(), Path(call.paths[0]))
+        writers = tree.find_writers(os.getpid(), Path(call.paths[0]))
         with self._lock:
-            self._untold |= writers - {(call.process(), call.descriptor)}
-            self._follows_writes = True
+            self._unnotified_fds |= writers - {(call.pid(), call.descriptor)}
+            self._tracks_writes = True
             self._cache.find_created()
             self._cache.change(inode_of(status), DurableCopy.fail_sync)
 
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
-            if not self._does_without_io_uring:  # If it asks again, it has survived the refusal.
+            if not self._has_refused_io_uring:  # If it asks again, it has survived the refusal.
                 call.side_effect = Interference(_NO_IO_URING)
-                self._does_without_io_uring = True
-            return Answer(errno.ENOSYS)
-        if call.name in WRITES and not (self._follows_writes or call.asks_for_sync):
+                self._has_refused_io_uring = True
+            return SyscallResult(errno.ENOSYS)
+        if call.name in WRITES and not (self._tracks_writes or call.has_sync_flag):
             return None
         with self._lock:
             self._cache.find_created()
@@ -171,10 +171,10 @@ class PowerSupply:
                 if self._is_failing and any(map(self._must_wait, requests)):
                     return Hold(math.inf)
                 for request in requests:
-                    self._note(request)
+                    self._record(request)
             except PermissionError:
                 # A caller that was killed meanwhile has no memory, and forbids looking, too.
-                self._is_blind |= "VmSize" in call.describe("status")
+                self._was_denied_access |= "VmSize" in call.read_proc("status")
         return None
 
     def _must_wait(self, call: SystemCall) -> bool:
@@ -183,92 +183,98 @@ class PowerSupply:
         One more is let through to a file whose copy is behind: it makes the copy exact.
         """
         if call.name in WRITES:
-            return (status := call.status()) is not None and call.span(status.st_size).is_durable
-        return call.name in SYNCS and not any(map(self._cache.is_behind, self._synced_by(call)))
+            return (status := call.fstat()) is not None and call.write_span(
+                status.st_size
+            ).is_durable
+        return call.name in SYNCS and not any(map(self._cache.is_stale, self._synced_by(call)))
 
-    def _note(self, call: SystemCall) -> None:
+    def _record(self, call: SystemCall) -> None:
         cache = self._cache
         if call.name in SYNCS:
-            self._note_sync(call)
+            self._record_sync(call)
         elif call.descriptor is not None:
-            if (status := call.status()) is not None:
-                self._note_change(call, status)
+            if (status := call.fstat()) is not None:
+                self._record_change(call, status)
         elif call.name in (*RENAMES, *_LINKS):
             if call.paths[1:]:
-                cache.name(Path(call.paths[0]), Path(call.paths[1]), moves=call.name in RENAMES)
+                cache.rename_or_link(
+                    Path(call.paths[0]), Path(call.paths[1]), is_rename=call.name in RENAMES
+                )
         else:
             flags = _open_flags(call)
-            self._follows_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
+            self._tracks_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
             for path in map(Path, call.paths):
-                if flags & _TO_WRITE:
+                if flags & _WRITE_FLAGS:
                     cache.open(path, creates=bool(flags & os.O_CREAT))
-                if flags & os.O_TRUNC and (status := status_of(path)) is not None:
-                    self._note_change(call, status)
-                if flags & os.O_DIRECT and (status := status_of(path)) is not None:
-                    cache.change(inode_of(status), DurableCopy.skip_nothing)
+                if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
+                    self._record_change(call, status)
+                if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
+                    cache.change(inode_of(status), DurableCopy.stop_skipping_pages)
 
-    def _note_sync(self, call: SystemCall) -> None:
+    def _record_sync(self, call: SystemCall) -> None:
         cache = self._cache
         synced = self._synced_by(call)
         # Linux reports a failure through every descriptor of the file, but we did so only once.
-        if self._untold and (call.process(), call.descriptor) in self._untold:
+        if self._unnotified_fds and (call.pid(), call.descriptor) in self._unnotified_fds:
             for inode in synced:
-                cache.change(inode, DurableCopy.skip_nothing)
-        cache.sync(synced, at_any_cost=self._is_failing or self._syncs_fail)
-        if self._is_for_all(call):
+                cache.change(inode, DurableCopy.stop_skipping_pages)
+        cache.sync(synced, force=self._is_failing or self._syncs_fail)
+        if self._syncs_file_system(call):
             cache.sync_directory(None)
-        elif (status := call.status()) is not None and stat.S_ISDIR(status.st_mode):
+        elif (status := call.fstat()) is not None and stat.S_ISDIR(status.st_mode):
             cache.sync_directory(inode_of(status))
 
-    def _note_change(self, call: SystemCall, status: os.stat_result) -> None:
+    def _record_change(self, call: SystemCall, status: os.stat_result) -> None:
         if not stat.S_ISREG(status.st_mode):
             return
         _, second, third, *_ = call.arguments
-        how: Callable[[DurableCopy], None]
+        update: Callable[[DurableCopy], None]
         match call.name:
             case name if name in WRITES:
-                self._follows_writes = True
-                how = partial(DurableCopy.write, call=call, span=call.span(status.st_size))
+                self._tracks_writes = True
+                update = partial(DurableCopy.write, call=call, span=call.write_span(status.st_size))
             case "mmap" | "fcntl" | "fadvise64":
-                how = DurableCopy.skip_nothing
-            case "fallocate" if second & ~_KEEP_SIZE:
-                how = partial(DurableCopy.resize, intact_until=third)
+                update = DurableCopy.stop_skipping_pages
+            case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:
+                update = partial(DurableCopy.resize, intact_until=third)
             case "fallocate":
-                how = DurableCopy.resize
+                update = DurableCopy.resize
             case name:
                 size = second if name in ("truncate", "ftruncate") else 0
-                is_cut = size < status.st_size
-                how = (
-                    partial(DurableCopy.resize, intact_until=size) if is_cut else DurableCopy.resize
+                shrinks = size < status.st_size
+                update = (
+                    partial(DurableCopy.resize, intact_until=size)
+                    if shrinks
+                    else DurableCopy.resize
                 )
         if call.name != "fcntl" or second == fcntl.F_SETFL:
-            self._cache.change(inode_of(status), how)
+            self._cache.change(inode_of(status), update)
 
     def _synced_by(self, call: SystemCall) -> Collection[Inode]:
-        if self._is_for_all(call):
+        if self._syncs_file_system(call):
             return self._cache.watched
         if call.name == "msync" and not call.arguments[0] % mmap.PAGESIZE:  # Else it fails.
             mapped = _mapped_inode_numbers(call)
             return [inode for inode in self._cache.watched if inode[1] in mapped]
-        is_for_one = call.name in ("fsync", "fdatasync")
-        return [inode_of(status)] if is_for_one and (status := call.status()) is not None else []
+        is_file_sync = call.name in ("fsync", "fdatasync")
+        return [inode_of(status)] if is_file_sync and (status := call.fstat()) is not None else []
 
-    def _is_for_all(self, call: SystemCall) -> bool:
+    def _syncs_file_system(self, call: SystemCall) -> bool:
         """Return whether ``call`` syncs the whole file system of the node's directory."""
-        if call.name == "syncfs" and (status := call.status()) is not None:
+        if call.name == "syncfs" and (status := call.fstat()) is not None:
             return status.st_dev == self._directory.stat().st_dev
         return call.name == "sync"
 
-    def _is_chosen(self, path: Path) -> bool:
+    def _is_data_file(self, path: Path) -> bool:
         if path.is_relative_to(self._directory):
-            name = name_in(self._directory, str(path))
+            name = relative_name(self._directory, str(path))
             return name is not None and any(matches(name, glob) for glob in self._patterns)
         if self._patterns == ALL_FILES:  # The data may be anywhere.
             return path != self._directory.with_suffix(".jsonl") and not _SCRATCH.search(str(path))
         links = (link for link, it in walk(self._directory).items() if stat.S_ISLNK(it.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)
         return any(
-            self._is_chosen(link / path.relative_to(target))
+            self._is_data_file(link / path.relative_to(target))
             for link, target in targets
             if path.is_relative_to(target)
         )
@@ -292,7 +298,7 @@ def _mapped_inode_numbers(call: SystemCall) -> Collection[int]:
     """Return what ``msync`` syncs. A mapping's path may be gone, and its device is not stat's."""
     start, length = call.arguments[:2]
     found = set()
-    for line in call.describe("maps").splitlines():
+    for line in call.read_proc("maps").splitlines():
         span, _, _, _, number, *_ = line.split()
         low, high = (int(bound, 16) for bound in span.split("-"))
         if low < start + length and start < high:

@@ -8,7 +8,7 @@ from typing import Final
 
 from hearsay.nemesis.conditions import Tearing
 
-SECTOR: Final = 512
+SECTOR_BYTES: Final = 512
 """The bytes that a disk writes all or not at all."""
 
 
@@ -29,11 +29,11 @@ def choose_survivors(
     chosen = sorted(rng.sample(changed, count))
     if torn == "sectors":
         return chosen
-    overwritten = [offset for offset in chosen if offset + SECTOR <= synced_size]
-    appended = [offset for offset in changed if offset + SECTOR > synced_size]
+    overwritten = [offset for offset in chosen if offset + SECTOR_BYTES <= synced_size]
+    appended = [offset for offset in changed if offset + SECTOR_BYTES > synced_size]
     return overwritten + appended[: count - len(overwritten)]
 
 
 def surviving_size(synced_size: int, size: int, survivors: Sequence[int]) -> int:
     """Return the size of a file after the loss; a truncation survives if any sector does."""
-    return min(size, max(synced_size, survivors[-1] + SECTOR)) if survivors else synced_size
+    return min(size, max(synced_size, survivors[-1] + SECTOR_BYTES)) if survivors else synced_size

@@ -7,9 +7,9 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-BUFFER_MAX: Final = 64 * 1024 * 1024
+BUFFER_MAX_BYTES: Final = 64 * 1024 * 1024
 """The most bytes that wait for a reader; a longer line is also handed on in pieces."""
-_READ_MAX: Final = 64 * 1024
+_READ_MAX_BYTES: Final = 64 * 1024
 
 
 class LineStream:
@@ -23,21 +23,21 @@ class LineStream:
         self._sink = sink
         self._on_line = on_line
         self._on_end = on_end
-        self._unfinished = bytearray()
-        self._unsent = bytearray()
+        self._read_buffer = bytearray()
+        self._write_buffer = bytearray()
         self._is_open = True
-        self._is_clogged = False
+        self._is_write_blocked = False
         os.set_blocking(source, False)
         os.set_blocking(sink, False)
         self._loop.add_reader(source, self._read)
 
     def send(self, line: bytes) -> bool:
         """Queue ``line``, which has no line end; return ``False`` if it is lost instead."""
-        if not self._is_open or len(self._unsent) > BUFFER_MAX:
+        if not self._is_open or len(self._write_buffer) > BUFFER_MAX_BYTES:
             return False
-        if not self._unsent:  # The lines of one turn of the loop share a system call.
+        if not self._write_buffer:  # The lines of one turn of the loop share a system call.
             self._loop.call_soon(self._write)
-        self._unsent += line + b"\n"
+        self._write_buffer += line + b"\n"
         return True
 
     def close(self) -> None:
@@ -52,20 +52,20 @@ class LineStream:
 
     def _read(self) -> None:
         try:
-            data = os.read(self._source, _READ_MAX)
+            data = os.read(self._source, _READ_MAX_BYTES)
         except BlockingIOError:
             return
         except ConnectionError:
             data = b""
-        self._unfinished += data
+        self._read_buffer += data
         if not data:
             self.close()
-        elif len(self._unfinished) > BUFFER_MAX:
-            self._on_line(bytes(self._unfinished))
-            self._unfinished.clear()
+        elif len(self._read_buffer) > BUFFER_MAX_BYTES:
+            self._on_line(bytes(self._read_buffer))
+            self._read_buffer.clear()
         elif b"\n" in data:
-            *lines, rest = bytes(self._unfinished).split(b"\n")
-            self._unfinished[:] = rest
+            *lines, rest = bytes(self._read_buffer).split(b"\n")
+            self._read_buffer[:] = rest
             for line in lines:
                 if self._is_open:
                     self._on_line(line)
@@ -74,13 +74,13 @@ class LineStream:
         if not self._is_open:
             return
         try:
-            del self._unsent[: os.write(self._sink, self._unsent)]
+            del self._write_buffer[: os.write(self._sink, self._write_buffer)]
         except BlockingIOError:
             pass
         except ConnectionError:  # The reader has ended, but its last lines may still be unread.
-            self._unsent.clear()
-        if self._unsent and not self._is_clogged:
+            self._write_buffer.clear()
+        if self._write_buffer and not self._is_write_blocked:
             self._loop.add_writer(self._sink, self._write)
-        elif self._is_clogged and not self._unsent:
+        elif self._is_write_blocked and not self._write_buffer:
             self._loop.remove_writer(self._sink)
-        self._is_clogged = bool(self._unsent)
+        self._is_write_blocked = bool(self._write_buffer)

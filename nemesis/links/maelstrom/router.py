@@ -15,12 +15,17 @@ import msgspec
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.evidence import UNMET, Evidence
+from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
-from hearsay.nemesis.links.link_state import Gate
-from hearsay.nemesis.links.maelstrom.services import MALFORMED, Service, all_services, error
-from hearsay.nemesis.links.sampling import fate_of_request
+from hearsay.nemesis.links.link_state import LinkState
+from hearsay.nemesis.links.maelstrom.services import (
+    MALFORMED_REQUEST,
+    Service,
+    all_services,
+    error_body,
+)
+from hearsay.nemesis.links.sampling import sample_request_action
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 
 
@@ -49,27 +54,27 @@ Inbox: TypeAlias = Callable[[Message], bool]
 """Takes a message for its receiver; returns ``False`` if it is lost instead."""
 
 
-class _Typed(msgspec.Struct, gc=False):
+class _BodyType(msgspec.Struct, gc=False):
     type: str = ""
 
 
 _DECODER: Final = msgspec.json.Decoder(Message)
-_TYPE_DECODER: Final = msgspec.json.Decoder(_Typed)
-_QUOTED_MAX: Final = 200
+_TYPE_DECODER: Final = msgspec.json.Decoder(_BodyType)
+_QUOTE_MAX_BYTES: Final = 200
 
 
-class _Flight(NamedTuple):
-    """A message under way.  It is ``due`` at that time of the event loop, or ``undisturbed`` if
-    the faults of its link end; ``departed`` is on the run's clock."""
+class _InFlight(NamedTuple):
+    """A message under way.  It is ``due_s`` at that time of the event loop, or ``base_due_s`` if
+    the faults of its link end; ``sent_ns`` is on the run's clock."""
 
-    due: float
-    number: int
-    is_repetition: bool
-    undisturbed: float
-    departed: int
+    due_s: float
+    message_id: int
+    is_duplicate: bool
+    base_due_s: float
+    sent_ns: int
     sender: str
     message: Message
-    gate: Gate | None
+    link_state: LinkState | None
 
 
 class Router(LinkLayer):
@@ -86,7 +91,7 @@ class Router(LinkLayer):
         network: MaelstromNetwork,
         rng: random.Random,
         clock: RunClock,
-        record: MessageWriter,
+        writer: MessageWriter,
     ) -> None:
         """Make the links and services; each of ``nodes`` must then be put into ``inboxes``."""
         super().__init__((*nodes, CLIENTS), rng)
@@ -94,7 +99,7 @@ class Router(LinkLayer):
         self._network = network
         self._rng = rng
         self._clock = clock
-        self._record = record
+        self._writer = writer
         services = all_services(random.Random(rng.random()))
         span = nodes[0] if len(nodes) == 1 else f"{nodes[0]} to {nodes[-1]}"
         self._names = f"nodes ({span}), services ({', '.join(services)})"
@@ -102,19 +107,21 @@ class Router(LinkLayer):
             name: partial(self._serve, service) for name, service in services.items()
         }
         self._clients: set[str] = set()
-        self._between = {(link.source, link.target): gate for link, gate in self._gates.items()}
-        self._numbers = count()
-        self._flights: list[_Flight] = []
+        self._states_by_pair = {
+            (link.source, link.target): state for link, state in self._states.items()
+        }
+        self._message_ids = count()
+        self._in_flight: list[_InFlight] = []
         self._timer: asyncio.TimerHandle | None = None
 
     @property
-    def carries_peers(self) -> bool:
+    def has_peer_traffic(self) -> bool:
         return True  # The nodes have no other way.
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         """Undo one ``impose``.  A cut counts even if it met no message: none could go around it."""
         evidence = await super().lift(links, condition)
-        if evidence == UNMET and isinstance(condition, Cut | Flapping):
+        if evidence == NO_TRAFFIC and isinstance(condition, Cut | Flapping):
             return Evidence("no node sent a message across it", effect=True)
         return evidence
 
@@ -131,87 +138,99 @@ class Router(LinkLayer):
             line.decode()  # The decoder does not check the text of a body that it skips.
             message = _DECODER.decode(line)
         except msgspec.ValidationError as problem:
-            raise _bad(f"printed a malformed message ({problem})", line) from None
+            raise _bad_message(f"printed a malformed message ({problem})", line) from None
         except (ValueError, RecursionError):
-            raise _bad("printed a line that is not JSON (logs belong on stderr)", line) from None
+            raise _bad_message(
+                "printed a line that is not JSON (logs belong on stderr)", line
+            ) from None
         if memoryview(message.body)[0] != ord("{"):
-            raise _bad("printed a message whose body is not an object", line)
+            raise _bad_message("printed a message whose body is not an object", line)
         for field, name in (("src", message.src), ("dest", message.dest)):
             if name not in self.inboxes:
                 problem_text = f"whose {field} {name!r} is none of the {self._names} or clients"
-                raise _bad(f"sent a message {problem_text}", line)
+                raise _bad_message(f"sent a message {problem_text}", line)
         return message
 
     def send(self, sender: str, message: Message) -> None:
         """Put ``message`` on the link from ``sender`` to its ``dest``."""
-        now = due = self._loop.time()
+        now_s = due_s = self._loop.time()
         source = CLIENTS if sender in self._clients else sender
         target = CLIENTS if message.dest in self._clients else message.dest
         if CLIENTS not in {source, target}:  # A slow client would hide anomalies.
-            due += self._network.draw_latency_s(self._rng)
-        gate = self._between.get((source, target))
-        message.id = next(self._numbers)
-        flight = _Flight(due, message.id, False, due, self._clock.now(), sender, message, gate)
-        if gate is not None:
-            gate.heard_at = now
-        for copy in (flight,) if gate is None else self._disturb(flight, gate, now):
-            heapq.heappush(self._flights, copy)
+            due_s += self._network.sample_latency_s(self._rng)
+        state = self._states_by_pair.get((source, target))
+        message.id = next(self._message_ids)
+        flight = _InFlight(
+            due_s, message.id, False, due_s, self._clock.now(), sender, message, state
+        )
+        if state is not None:
+            state.last_sent_s = now_s
+        for copy in (flight,) if state is None else self._apply_faults(flight, state, now_s):
+            heapq.heappush(self._in_flight, copy)
         self._set_timer()
 
-    def register(self, sender: str, message: Message) -> None:
+    def record_direct(self, sender: str, message: Message) -> None:
         """Number and record a message that its caller delivers at once, past all links."""
-        message.id = next(self._numbers)
+        message.id = next(self._message_ids)
         self._write(sender, message, self._clock.now(), has_arrived=True)
 
     def close(self) -> None:
         super().close()
-        while self._flights:
-            self._land(self._flights.pop(), has_arrived=False)
+        while self._in_flight:
+            self._record_outcome(self._in_flight.pop(), has_arrived=False)
         if self._timer is not None:
             self._timer.cancel()
 
-    def _disturb(self, flight: _Flight, gate: Gate, now: float) -> Sequence[_Flight]:
+    def _apply_faults(
+        self, flight: _InFlight, state: LinkState, now_s: float
+    ) -> Sequence[_InFlight]:
         """Return what the conditions of its link leave of ``flight``."""
-        if not gate.may_hold:
+        if not state.may_delay:
             return (flight,)
-        fate = fate_of_request(gate.calls, "", gate.draw)
-        if gate.cut or fate.lost:
-            gate.counts.dropped += 1
-            self._land(flight, has_arrived=False)
+        action = sample_request_action(state.call_conditions, "", state.rand)
+        if state.cut or action.lost:
+            state.counts.dropped += 1
+            self._record_outcome(flight, has_arrived=False)
             return ()
-        hold_s = gate.hold_s(len(flight.message.body), now)
-        gate.counts.slowed += hold_s > 0
-        gate.counts.straggled += fate.late_ns > 0
-        gate.counts.repeated += fate.copies > 1
-        due = flight.due + hold_s + fate.late_ns / 1e9
-        return [flight._replace(due=due, is_repetition=copy > 0) for copy in range(fate.copies)]
+        delay_s = state.delay_s(len(flight.message.body), now_s)
+        state.counts.slowed += delay_s > 0
+        state.counts.straggled += action.delay_ns > 0
+        state.counts.repeated += action.copies > 1
+        due_s = flight.due_s + delay_s + action.delay_ns / 1e9
+        return [
+            flight._replace(due_s=due_s, is_duplicate=copy > 0) for copy in range(action.copies)
+        ]
 
     def _set_timer(self) -> None:
-        if self._flights and (self._timer is None or self._flights[0].due < self._timer.when()):
+        if self._in_flight and (
+            self._timer is None or self._in_flight[0].due_s < self._timer.when()
+        ):
             if self._timer is not None:
                 self._timer.cancel()
-            self._timer = self._loop.call_at(self._flights[0].due, self._deliver_due)
+            self._timer = self._loop.call_at(self._in_flight[0].due_s, self._deliver_due)
 
     def _deliver_due(self) -> None:
-        now = self._loop.time()
-        while self._flights and self._flights[0].due <= now:
-            flight = heapq.heappop(self._flights)
-            self._land(flight, has_arrived=self.inboxes[flight.message.dest](flight.message))
+        now_s = self._loop.time()
+        while self._in_flight and self._in_flight[0].due_s <= now_s:
+            flight = heapq.heappop(self._in_flight)
+            self._record_outcome(
+                flight, has_arrived=self.inboxes[flight.message.dest](flight.message)
+            )
         self._timer = None
         self._set_timer()
 
-    def _land(self, flight: _Flight, *, has_arrived: bool) -> None:
-        if not flight.is_repetition:  # The record counts what was sent.
-            self._write(flight.sender, flight.message, flight.departed, has_arrived=has_arrived)
+    def _record_outcome(self, flight: _InFlight, *, has_arrived: bool) -> None:
+        if not flight.is_duplicate:  # The record counts what was sent.
+            self._write(flight.sender, flight.message, flight.sent_ns, has_arrived=has_arrived)
 
-    def _write(self, sender: str, message: Message, departed: int, *, has_arrived: bool) -> None:
+    def _write(self, sender: str, message: Message, sent_ns: int, *, has_arrived: bool) -> None:
         try:
             kind = _TYPE_DECODER.decode(message.body).type
         except msgspec.DecodeError:  # Between nodes, any body will do.
             kind = ""
-        self._record.write(
-            departed=departed,
-            arrived=self._clock.now() if has_arrived else None,
+        self._writer.write(
+            sent_ns=sent_ns,
+            arrived_ns=self._clock.now() if has_arrived else None,
             source=sender,
             target=message.dest,
             kind=kind,
@@ -224,45 +243,45 @@ class Router(LinkLayer):
             request = message.fields
             answer = service(message.src, request)
         except KeyError as field:
-            answer = error(MALFORMED, f"the request lacks the field {field}")
+            answer = error_body(MALFORMED_REQUEST, f"the request lacks the field {field}")
         except (TypeError, ValueError) as problem:
-            answer = error(MALFORMED, str(problem))
+            answer = error_body(MALFORMED_REQUEST, str(problem))
         answer["in_reply_to"] = request.get("msg_id")
         self.send(message.dest, message_of(message.dest, message.src, answer))
         return True
 
-    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
-        for gate in gates:
-            gate.impose(condition)
-        flights = sorted(self._flights)
-        self._flights = []
+    def _begin(self, states: Sequence[LinkState], condition: Condition) -> None:
+        for state in states:
+            state.impose(condition)
+        flights = sorted(self._in_flight)
+        self._in_flight = []
         for flight in flights:
-            if flight.gate is not None and flight.gate.cut:
-                flight.gate.counts.dropped += 1
-                self._land(flight, has_arrived=False)
+            if flight.link_state is not None and flight.link_state.cut:
+                flight.link_state.counts.dropped += 1
+                self._record_outcome(flight, has_arrived=False)
             else:
-                self._flights.append(flight)
+                self._in_flight.append(flight)
 
-    def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
-        for gate in gates:
-            gate.lift(condition)
-        mended = {gate for gate in gates if not gate.may_hold}
-        self._flights = sorted(
-            flight._replace(due=flight.undisturbed) if flight.gate in mended else flight
-            for flight in self._flights
+    def _end(self, states: Sequence[LinkState], condition: Condition) -> None:
+        for state in states:
+            state.lift(condition)
+        healed = {state for state in states if not state.may_delay}
+        self._in_flight = sorted(
+            flight._replace(due_s=flight.base_due_s) if flight.link_state in healed else flight
+            for flight in self._in_flight
         )
         self._set_timer()
 
-    def _reset(self, gates: Sequence[Gate]) -> int:
-        del gates
+    def _reset(self, states: Sequence[LinkState]) -> int:
+        del states
         return 0  # There are no connections.
 
 
-def _bad(problem: str, line: bytes) -> BadMessage:
+def _bad_message(problem: str, line: bytes) -> BadMessage:
     return BadMessage(f"{problem}: {quote(line)}")
 
 
 def quote(text: bytes) -> str:
     """Return the beginning of what a node has printed, for an error message."""
-    shown = text[:_QUOTED_MAX].decode(errors="replace").strip() or "an empty line"
-    return shown + (" ..." if len(text) > _QUOTED_MAX else "")
+    shown = text[:_QUOTE_MAX_BYTES].decode(errors="replace").strip() or "an empty line"
+    return shown + (" ..." if len(text) > _QUOTE_MAX_BYTES else "")

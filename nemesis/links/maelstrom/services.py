@@ -15,16 +15,16 @@ from typing import Any, Final, TypeAlias
 Body: TypeAlias = Mapping[str, Any]
 Service: TypeAlias = Callable[[str, Body], dict[str, Any]]
 """Takes the name of a client and the body of its request; returns the body of the answer."""
-_Stamped: TypeAlias = tuple[float, Any]
+_TimestampedValue: TypeAlias = tuple[float, Any]
 
 NOT_SUPPORTED: Final = 10
-MALFORMED: Final = 12
-NO_SUCH_KEY: Final = 20
-NOT_AS_EXPECTED: Final = 22
+MALFORMED_REQUEST: Final = 12
+KEY_DOES_NOT_EXIST: Final = 20
+PRECONDITION_FAILED: Final = 22
 
 REPLICAS: Final = 5
 """The number of replicas of ``lww-kv``."""
-CLOCKS_APART: Final = 5
+SKEW_MAX_TICKS: Final = 5
 """The largest clock skew between replicas of ``lww-kv``, in ticks; a clock ticks once per write."""
 VERSIONS_MAX: Final = 32
 """The number of a key's recent values that ``seq-kv`` keeps for stale answers."""
@@ -45,13 +45,15 @@ def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
         case "cas" if is_new and body.get("create_if_not_exists"):
             values[key] = body["to"]
         case "cas" if not is_new and values[key] != body["from"]:
-            return error(NOT_AS_EXPECTED, f"expected {body['from']!r}, found {values[key]!r}")
+            return error_body(
+                PRECONDITION_FAILED, f"expected {body['from']!r}, found {values[key]!r}"
+            )
         case "cas" if not is_new:
             values[key] = body["to"]
         case "read" | "cas":
-            return error(NO_SUCH_KEY, f"there is no key {key}")
+            return error_body(KEY_DOES_NOT_EXIST, f"there is no key {key}")
         case _:
-            return error(NOT_SUPPORTED, f"unsupported request type {kind!r}")
+            return error_body(NOT_SUPPORTED, f"unsupported request type {kind!r}")
     return {"type": f"{kind}_ok"}
 
 
@@ -60,7 +62,7 @@ def key_of(body: Body) -> str:
     return json.dumps(body.get("key"), sort_keys=True)
 
 
-def error(code: int, text: str) -> dict[str, Any]:
+def error_body(code: int, text: str) -> dict[str, Any]:
     return {"type": "error", "code": code, "text": text}
 
 
@@ -90,13 +92,13 @@ class SequentialStore:
         """For each key, the times of its last changes, each with a store of only that key."""
         self._now = 0
         self._seen: Counter[str] = Counter()
-        self._waits: dict[tuple[str, str], tuple[int, int]] = {}
+        self._stale_reads: dict[tuple[str, str], tuple[int, int]] = {}
         """For a client and a key: the time of the first stale answer, and how many there were."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         key = key_of(body)
         versions = self._versions[key]
-        since, stale = self._waits.pop((client, key), (0, 0))
+        since, stale = self._stale_reads.pop((client, key), (0, 0))
         seen = max(self._seen[client], versions[0][0], since if stale == STALE_ANSWERS_MAX else 0)
         past = next(values for at, values in reversed(versions) if at <= seen)
         answer = execute(values := dict(past), body)
@@ -106,7 +108,7 @@ class SequentialStore:
             if values != versions[-1][1]:
                 versions.append((seen, values))
         elif seen < versions[-1][0]:
-            self._waits[client, key] = (since, stale + 1) if seen < since else (self._now, 1)
+            self._stale_reads[client, key] = (since, stale + 1) if seen < since else (self._now, 1)
         self._seen[client] = seen
         return answer
 
@@ -120,8 +122,8 @@ class LastWriteWins:
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self._now = count(1)
-        self._replicas: list[dict[str, _Stamped]] = [{} for _ in range(REPLICAS)]
-        self._spreading: set[str] = set()
+        self._replicas: list[dict[str, _TimestampedValue]] = [{} for _ in range(REPLICAS)]
+        self._divergent_keys: set[str] = set()
         """The keys on which the replicas differ."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
@@ -132,31 +134,33 @@ class LastWriteWins:
         answer = execute(values, body)
         if answer["type"] in {"write_ok", "cas_ok"}:
             # The last term breaks ties, or the replicas might never agree.
-            stamp = next(self._now) + self._rng.randint(0, CLOCKS_APART) + self._rng.random()
+            stamp = next(self._now) + self._rng.randint(0, SKEW_MAX_TICKS) + self._rng.random()
             self._keep_latest(replica, key, (stamp, values[key]))
-        for spread in self._spreading & source.keys():
-            self._keep_latest(target, spread, source[spread])
+        for divergent_key in self._divergent_keys & source.keys():
+            self._keep_latest(target, divergent_key, source[divergent_key])
         return answer
 
-    def _keep_latest(self, replica: dict[str, _Stamped], key: str, heard: _Stamped) -> None:
-        if key not in replica or heard[0] > replica[key][0]:
-            replica[key] = heard
-            self._spreading.add(key)
-            if all(other.get(key) is heard for other in self._replicas):
-                self._spreading.remove(key)
+    def _keep_latest(
+        self, replica: dict[str, _TimestampedValue], key: str, incoming: _TimestampedValue
+    ) -> None:
+        if key not in replica or incoming[0] > replica[key][0]:
+            replica[key] = incoming
+            self._divergent_keys.add(key)
+            if all(other.get(key) is incoming for other in self._replicas):
+                self._divergent_keys.remove(key)
 
 
 class TimestampOracle:
     """The service ``lin-tso``: each answer is a larger number than all before."""
 
     def __init__(self) -> None:
-        self._numbers = count()
+        self._timestamps = count()
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         del client
         if body["type"] != "ts":
-            return error(NOT_SUPPORTED, f"unsupported request type {body['type']!r}")
-        return {"type": "ts_ok", "ts": next(self._numbers)}
+            return error_body(NOT_SUPPORTED, f"unsupported request type {body['type']!r}")
+        return {"type": "ts_ok", "ts": next(self._timestamps)}
 
 
 def all_services(rng: random.Random) -> dict[str, Service]:

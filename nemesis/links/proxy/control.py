@@ -14,29 +14,29 @@ from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
     CallCondition,
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Flapping,
     HalfOpen,
     Lossy,
     Refusing,
     RpcFault,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
     Throttled,
 )
 from hearsay.nemesis.links.layer import UNIDENTIFIED, LinkLayer
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.listener import Listener
 from hearsay.nemesis.links.proxy.tcp import Proxy
 
-MAIN: Final = ""
+DEFAULT_SERVICE: Final = ""
 """The default name of a node's port ("service"), for nodes that listen on only one."""
 
-Opener: TypeAlias = Callable[[socket.socket], str]
+IdentifyCaller: TypeAlias = Callable[[socket.socket], str]
 """Returns who opened an accepted socket: a node, ``CLIENTS`` or ``UNIDENTIFIED``."""
 
 
@@ -64,9 +64,9 @@ class ProxyLayer(LinkLayer):
         nodes: Iterable[str],
         rng: random.Random,
         *,
-        services: Sequence[str] = (MAIN,),
-        opener: Opener | None = None,
-        has_lines: bool = False,
+        services: Sequence[str] = (DEFAULT_SERVICE,),
+        identify_caller: IdentifyCaller | None = None,
+        is_line_based: bool = False,
     ) -> None:
         """Open a proxy port for each pair of a caller (a node, or the clients) and a node.
 
@@ -76,9 +76,9 @@ class ProxyLayer(LinkLayer):
             nodes: The names of the nodes.
             rng: The random generator for latencies and for faults of single calls.
             services: The names of the services that every node has.
-            opener: A function that tells which node opened an accepted socket. It is needed if all
+            identify_caller: A function that tells which node opened an accepted socket. It is needed if all
                 callers reach a node at one address (``shared_address``).
-            has_lines: True if nodes send each other one message per line of text.
+            is_line_based: True if nodes send each other one message per line of text.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.
@@ -88,53 +88,55 @@ class ProxyLayer(LinkLayer):
         self._proxies: dict[tuple[Link, str], Proxy] = {}
         self._shared: dict[tuple[str, str], Listener] = {}
         self._first_service = services[0]
-        self._opener = opener
+        self._identify_caller = identify_caller
         try:
             for service in services:
-                for link, gate in self._gates.items():
+                for link, state in self._states.items():
                     if link.target != CLIENTS:
-                        back = self._gates[Link(link.target, link.source)]
+                        back = self._states[Link(link.target, link.source)]
                         listens = self._listens(link, service)
-                        lines = has_lines and link.source != CLIENTS
-                        proxy = Proxy(gate, back, listens=listens, has_lines=lines)
+                        lines = is_line_based and link.source != CLIENTS
+                        proxy = Proxy(state, back, listens=listens, is_line_based=lines)
                         self._proxies[link, service] = proxy
-            if opener is not None:
+            if identify_caller is not None:
                 for node in self._nodes:
                     for service in services:
-                        self._share(node, service, rng)
+                        self._open_shared_port(node, service, rng)
         except BaseException:  # After any error: no listener may outlive a failed start.
             self.close()
             raise
 
-    def _share(self, node: str, service: str, rng: random.Random) -> None:
+    def _open_shared_port(self, node: str, service: str, rng: random.Random) -> None:
         """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
-        alone = Link(node, node)
-        self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
-        anybody = Link(UNIDENTIFIED, node)
-        forward = self._gates.setdefault(anybody, Gate(anybody, rng))
-        backward = Gate(Link(node, UNIDENTIFIED), rng)
-        self._proxies[anybody, service] = Proxy(forward, backward, listens=False)
+        self_link = Link(node, node)
+        self._proxies[self_link, service] = Proxy(
+            LinkState(self_link, rng), LinkState(self_link, rng), listens=False
+        )
+        unidentified = Link(UNIDENTIFIED, node)
+        forward = self._states.setdefault(unidentified, LinkState(unidentified, rng))
+        backward = LinkState(Link(node, UNIDENTIFIED), rng)
+        self._proxies[unidentified, service] = Proxy(forward, backward, listens=False)
         admit = partial(self._admit, node, service)
         self._shared[node, service] = Listener(f"the port {service!r} of {node}", admit)
 
     def _admit(self, target: str, service: str, accepted: socket.socket) -> None:
-        assert self._opener is not None
-        link = Link(self._opener(accepted), target)
+        assert self._identify_caller is not None
+        link = Link(self._identify_caller(accepted), target)
         if link.source == UNIDENTIFIED:
-            self._gates[link].counts.connections_unidentified += 1
+            self._states[link].counts.connections_unidentified += 1
         self._proxies[link, service].admit(accepted)
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        await super().impose({*links, *self._unidentified(links, condition)}, condition)
+        await super().impose({*links, *self._unidentified_links(links, condition)}, condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        return await super().lift({*links, *self._unidentified(links, condition)}, condition)
+        return await super().lift({*links, *self._unidentified_links(links, condition)}, condition)
 
-    def _unidentified(self, links: Collection[Link], condition: Condition) -> set[Link]:
+    def _unidentified_links(self, links: Collection[Link], condition: Condition) -> set[Link]:
         """Return the links of unidentified callers that must get ``condition`` with ``links``."""
         if isinstance(condition, CallCondition):  # It might repeat a client's request.
             return set()
-        return {Link(UNIDENTIFIED, link.target) for link in links} & self._gates.keys()
+        return {Link(UNIDENTIFIED, link.target) for link in links} & self._states.keys()
 
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
@@ -164,17 +166,17 @@ class ProxyLayer(LinkLayer):
 
         ``service`` names the service that listens there; ``None`` means all services of the node.
         """
-        for proxy in self._toward(node, service):
+        for proxy in self._proxies_to(node, service):
             proxy.retarget(host, port)
 
     @property
     def connections(self) -> int:
         return sum(proxy.connections for proxy in self._proxies.values())
 
-    def _reset(self, gates: Sequence[Gate]) -> int:
-        return sum(proxy.reset() for proxy in self._carrying(gates))
+    def _reset(self, states: Sequence[LinkState]) -> int:
+        return sum(proxy.reset() for proxy in self._proxies_using(states))
 
-    def _begin(self, gates: Sequence[Gate], condition: Condition) -> None:
+    def _begin(self, states: Sequence[LinkState], condition: Condition) -> None:
         """Make ``condition`` take effect.
 
         A ``Cut`` is silent: connections are still accepted. While the link from caller to server is
@@ -182,47 +184,47 @@ class ProxyLayer(LinkLayer):
         server's data. A condition that drops or delays single RPCs first breaks all connections
         that are not yet being parsed, because parsing must start at a connection's first byte.
         """
-        for gate in gates:
-            gate.impose(condition)
-        carrying = self._carrying(gates)
+        for state in states:
+            state.impose(condition)
+        proxies = self._proxies_using(states)
         match condition:
             case Cut():
-                for proxy in carrying:
+                for proxy in proxies:
                     proxy.drop_held()
-            case Refusing() | Crowded():
-                for proxy in carrying:
-                    proxy.thin_out()
+            case Refusing() | ConnectionLimit():
+                for proxy in proxies:
+                    proxy.enforce_connection_limit()
             case HalfOpen():
-                for gate in gates:
-                    for proxy in self._carrying([gate]):
-                        proxy.desert(gate)
+                for state in states:
+                    for proxy in self._proxies_using([state]):
+                        proxy.make_half_open(state)
             case Lossy():
-                for proxy in carrying:
-                    proxy.tell_calls_apart()
+                for proxy in proxies:
+                    proxy.reset_unparsed_connections()
             case RpcFault():
-                opened = {gate.link for gate in gates}
+                links = {state.link for state in states}
                 for (link, _), proxy in self._proxies.items():
-                    if link in opened:
-                        proxy.tell_calls_apart()
-            case Slow() | Throttled() | SlowClose() | Flapping() | Splitting() | Severing():
+                    if link in links:
+                        proxy.reset_unparsed_connections()
+            case Slow() | Throttled() | SlowClose() | Flapping() | Splitting() | ConnectionCut():
                 pass
             case _:
                 assert_never(condition)
 
-    def _end(self, gates: Sequence[Gate], condition: Condition) -> None:
+    def _end(self, states: Sequence[LinkState], condition: Condition) -> None:
         """Lift ``condition``, and deliver the data that no other one may delay.
 
         A connection is reset if it lost data, or if it was opened or closed at one end during a
         cut; other connections stay open.
         """
-        carrying = self._carrying(gates)
+        proxies = self._proxies_using(states)
         self._accept_shared()
-        for proxy in carrying:
-            proxy.swallow_pending()
-        for gate in gates:
-            gate.lift(condition)
-        for proxy in carrying:
-            proxy.mend()
+        for proxy in proxies:
+            proxy.drop_pending()
+        for state in states:
+            state.lift(condition)
+        for proxy in proxies:
+            proxy.recover()
 
     def _accept_shared(self) -> None:
         """Accept all pending connections on the ports that clients and nodes share.
@@ -246,17 +248,17 @@ class ProxyLayer(LinkLayer):
             raise UnknownNode(f"there is no proxy from {link.source} to {link.target}")
         return proxy
 
-    def _toward(self, node: str, service: str | None = None) -> list[Proxy]:
+    def _proxies_to(self, node: str, service: str | None = None) -> list[Proxy]:
         if node not in self._nodes:
             raise UnknownNode(f"{node!r} is not one of {', '.join(self._nodes)}")
         return [
             proxy
-            for (link, its_service), proxy in self._proxies.items()
-            if link.target == node and service in (None, its_service)
+            for (link, proxy_service), proxy in self._proxies.items()
+            if link.target == node and service in (None, proxy_service)
         ]
 
-    def _carrying(self, gates: Iterable[Gate]) -> list[Proxy]:
-        wanted = {id(gate) for gate in gates}
+    def _proxies_using(self, states: Iterable[LinkState]) -> list[Proxy]:
+        wanted = {id(state) for state in states}
         return [
             proxy
             for proxy in self._proxies.values()

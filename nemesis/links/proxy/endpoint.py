@@ -8,7 +8,7 @@ import struct
 from collections.abc import Callable
 from typing import Final
 
-UNSENT_MAX: Final = 16384
+UNSENT_MAX_BYTES: Final = 16384
 """The limit on unsent bytes in a socket's send buffer (``TCP_NOTSENT_LOWAT``).
 
 Cutting a link cannot recall bytes that the operating system has already accepted. Without a limit,
@@ -19,7 +19,7 @@ to 64 KiB.
 _TCP_NOTSENT_LOWAT: Final = 25
 """Linux's number for that option.  conda-forge's builds of Python have no name for it."""
 
-_LINGER_NOT: Final = struct.pack("ii", 1, 0)
+_LINGER_ZERO: Final = struct.pack("ii", 1, 0)
 
 
 class Endpoint:
@@ -49,7 +49,7 @@ class Endpoint:
         self.closed = False
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_MAX)
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_MAX_BYTES)
 
     @property
     def socket(self) -> socket.socket:
@@ -89,11 +89,11 @@ class Endpoint:
         """Reset the connection (RST); what the kernel still holds is lost."""
         if self.closed:
             return
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_NOT)
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_ZERO)
         self.close()
 
 
 def refuse(sock: socket.socket) -> None:
     """Reset a connection that was just accepted (RST)."""
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_NOT)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_ZERO)
     sock.close()

@@ -27,22 +27,22 @@ Header: TypeAlias = tuple[bytes, bytes]
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEADER_BYTES: Final = 9
-FRAME_MAX: Final = 16384
+FRAME_MAX_BYTES: Final = 16384
 """The largest frame payload, in bytes, that every HTTP/2 peer must accept."""
-WINDOW_FIRST: Final = 65_535
-STREAM_WINDOW: Final = 1 << 20
-CONNECTION_WINDOW: Final = 1 << 24
+INITIAL_WINDOW_BYTES: Final = 65_535
+STREAM_WINDOW_BYTES: Final = 1 << 20
+CONNECTION_WINDOW_BYTES: Final = 1 << 24
 """The flow-control window that we grant for all streams together, in bytes."""
-GRANT_MIN: Final = 1 << 17
+GRANT_MIN_BYTES: Final = 1 << 17
 """A WINDOW_UPDATE frame is sent only once at least this many bytes can be granted."""
-BLOCK_BYTES_MAX: Final = 1 << 20
+HEADER_BLOCK_MAX_BYTES: Final = 1 << 20
 
 
 class RelayError(ValueError):
     """A peer does not send valid HTTP/2, so the connection is of no further use."""
 
 
-OUR_OWN: Final = frozenset(
+HOP_BY_HOP_SETTINGS: Final = frozenset(
     {
         SettingsFrame.HEADER_TABLE_SIZE,
         SettingsFrame.ENABLE_PUSH,
@@ -79,7 +79,7 @@ class Data:
 
     data: bytes
     end: bool
-    credit: Inflow | None = None
+    credit: ReceiveWindow | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,27 +92,27 @@ class Reset:
 Item: TypeAlias = Headers | Data | Reset
 
 
-class Inflow:
+class ReceiveWindow:
     """The flow-control window that we grant a peer on one stream.
 
-    Grants are added up, and sent as one WINDOW_UPDATE frame once they reach ``GRANT_MIN``.
+    Grants are added up, and sent as one WINDOW_UPDATE frame once they reach ``GRANT_MIN_BYTES``.
     """
 
-    __slots__ = ("_hop", "_owed", "_stream")
+    __slots__ = ("_hop", "_stream", "_unacked_bytes")
 
     def __init__(self, hop: Hop, stream: int) -> None:
         self._hop = hop
         self._stream = stream
-        self._owed = 0
+        self._unacked_bytes = 0
 
-    def grant(self, size: int) -> None:
-        self._owed += size
-        if self._owed >= GRANT_MIN:
-            self._hop.grant(self._stream, self._owed)
-            self._owed = 0
+    def grant(self, size_bytes: int) -> None:
+        self._unacked_bytes += size_bytes
+        if self._unacked_bytes >= GRANT_MIN_BYTES:
+            self._hop.send_window_update(self._stream, self._unacked_bytes)
+            self._unacked_bytes = 0
 
 
-class Outflow:
+class SendQueue:
     """The queue of headers, data and resets that we send on one HTTP/2 stream.
 
     They are sent in order, as far as flow control allows. Nothing is sent before the stream is
@@ -130,7 +130,7 @@ class Outflow:
         self.held = False
         self._closed = False
         if stream:
-            hop.flows[stream] = self
+            hop.send_queues[stream] = self
 
     def put(self, item: Item) -> None:
         if not self._closed:
@@ -140,14 +140,14 @@ class Outflow:
     def open(self, stream: int) -> None:
         self.stream = stream
         self._window = self._hop.initial_window
-        self._hop.flows[stream] = self
+        self._hop.send_queues[stream] = self
         self.flush()
 
-    def drop_waiting(self) -> bool:
+    def drop_queued(self) -> bool:
         """Drop the queued items.  Return whether there were any."""
-        had = bool(self._items)
+        had_items = bool(self._items)
         self._items.clear()
-        return had
+        return had_items
 
     def release(self) -> None:
         """Stop delaying this stream, and send what was queued meanwhile."""
@@ -166,10 +166,10 @@ class Outflow:
         """Send nothing more on this stream."""
         self._items.clear()
         self._closed = True
-        self._hop.flows.pop(self.stream, None)
+        self._hop.send_queues.pop(self.stream, None)
 
-    def widen(self, size: int) -> None:
-        self._window += size
+    def grow_window(self, size_bytes: int) -> None:
+        self._window += size_bytes
         self.flush()
 
     def flush(self) -> None:
@@ -178,23 +178,25 @@ class Outflow:
             item = self._items[0]
             match item:
                 case Headers(headers=headers, end=end):
-                    hop.say_headers(self.stream, headers, end=end)
+                    hop.send_headers(self.stream, headers, end=end)
                 case Data(data=data, end=end, credit=credit):
-                    room = min(self._window, hop.window, FRAME_MAX)
-                    if data and room <= 0:
+                    available_bytes = min(self._window, hop.window, FRAME_MAX_BYTES)
+                    if data and available_bytes <= 0:
                         return
-                    sent = data[:room] if data else b""
+                    sent = data[:available_bytes] if data else b""
                     rest = data[len(sent) :]
                     self._window -= len(sent)
                     hop.window -= len(sent)
-                    hop.say(DataFrame(self.stream, sent, flags=_ending(end and not rest)))
+                    hop.send_frame(
+                        DataFrame(self.stream, sent, flags=_end_stream_flags(end and not rest))
+                    )
                     if credit is not None:
                         credit.grant(len(sent))
                     if rest:
                         self._items[0] = Data(rest, end, credit)
                         continue
                 case Reset(code=code):
-                    hop.say(RstStreamFrame(self.stream, code))
+                    hop.send_frame(RstStreamFrame(self.stream, code))
                 case _:
                     assert_never(item)
             self._items.popleft()
@@ -205,28 +207,28 @@ class Outflow:
 class Hop:
     """Our end of the connection with one peer.
 
-    ``out`` collects the bytes to send to the peer. ``flows`` has the ``Outflow`` of each stream on
+    ``out`` collects the bytes to send to the peer. ``send_queues`` has the ``SendQueue`` of each stream on
     which we may still send.
     """
 
     def __init__(self) -> None:
         self.out = bytearray()
-        self.flows: dict[int, Outflow] = {}
-        self.window = WINDOW_FIRST
-        self.initial_window = WINDOW_FIRST
-        self._decoder = Decoder(BLOCK_BYTES_MAX)
-        self._inbox = bytearray()
-        self._owed = 0
-        self._begun: HeadersFrame | None = None
+        self.send_queues: dict[int, SendQueue] = {}
+        self.window = INITIAL_WINDOW_BYTES
+        self.initial_window = INITIAL_WINDOW_BYTES
+        self._decoder = Decoder(HEADER_BLOCK_MAX_BYTES)
+        self._read_buffer = bytearray()
+        self._unacked_bytes = 0
+        self._partial_headers: HeadersFrame | None = None
 
-    def begin(self, preface: bytes = b"") -> None:
+    def send_preface(self, preface: bytes = b"") -> None:
         """Send ``preface`` (only clients have one), our settings and the first window update."""
         self.out += preface
-        settings = {SettingsFrame.INITIAL_WINDOW_SIZE: STREAM_WINDOW}
+        settings = {SettingsFrame.INITIAL_WINDOW_SIZE: STREAM_WINDOW_BYTES}
         if preface:  # Only clients decide about pushes; a server must not send this.
             settings[SettingsFrame.ENABLE_PUSH] = 0
-        self.say(SettingsFrame(settings=settings))
-        self.grant(0, CONNECTION_WINDOW - WINDOW_FIRST)
+        self.send_frame(SettingsFrame(settings=settings))
+        self.send_window_update(0, CONNECTION_WINDOW_BYTES - INITIAL_WINDOW_BYTES)
 
     def receive(self, data: bytes | memoryview) -> Iterator[Frame]:
         """Yield the frames that are complete by now; a block of headers counts as one frame.
@@ -234,45 +236,48 @@ class Hop:
         Raises:
             RelayError: The data is not valid HTTP/2.
         """
-        inbox = self._inbox
-        inbox += data
-        while len(inbox) >= HEADER_BYTES:
+        buffer = self._read_buffer
+        buffer += data
+        while len(buffer) >= HEADER_BYTES:
             try:
-                frame, length = Frame.parse_frame_header(memoryview(bytes(inbox[:HEADER_BYTES])))
-                if length > FRAME_MAX:
+                frame, length = Frame.parse_frame_header(memoryview(bytes(buffer[:HEADER_BYTES])))
+                if length > FRAME_MAX_BYTES:
                     raise RelayError(f"a frame has {length:,} bytes, more than allowed")
-                if len(inbox) < HEADER_BYTES + length:
+                if len(buffer) < HEADER_BYTES + length:
                     return
-                frame.parse_body(memoryview(bytes(inbox[HEADER_BYTES : HEADER_BYTES + length])))
+                frame.parse_body(memoryview(bytes(buffer[HEADER_BYTES : HEADER_BYTES + length])))
             except HyperframeError as error:
                 raise RelayError(f"{type(error).__name__}: {error}") from error
-            del inbox[: HEADER_BYTES + length]
-            if (whole := self._take(frame)) is not None:
+            del buffer[: HEADER_BYTES + length]
+            if (whole := self._assemble(frame)) is not None:
                 yield whole
 
-    def _take(self, frame: Frame) -> Frame | None:
-        begun = self._begun
-        if begun is not None:
-            if not isinstance(frame, ContinuationFrame) or frame.stream_id != begun.stream_id:
+    def _assemble(self, frame: Frame) -> Frame | None:
+        partial_headers = self._partial_headers
+        if partial_headers is not None:
+            if (
+                not isinstance(frame, ContinuationFrame)
+                or frame.stream_id != partial_headers.stream_id
+            ):
                 raise RelayError("another frame interrupts a block of headers")
-            begun.data += frame.data
-            if len(begun.data) > BLOCK_BYTES_MAX:
+            partial_headers.data += frame.data
+            if len(partial_headers.data) > HEADER_BLOCK_MAX_BYTES:
                 raise RelayError("a block of headers is too long")
             if "END_HEADERS" not in frame.flags:
                 return None
-            self._begun = None
-            return begun
+            self._partial_headers = None
+            return partial_headers
         if isinstance(frame, HeadersFrame) and "END_HEADERS" not in frame.flags:
-            self._begun = frame
+            self._partial_headers = frame
             return None
         if isinstance(frame, DataFrame):
-            self._owed += frame.flow_controlled_length
-            if self._owed >= GRANT_MIN:
-                self.grant(0, self._owed)
-                self._owed = 0
+            self._unacked_bytes += frame.flow_controlled_length
+            if self._unacked_bytes >= GRANT_MIN_BYTES:
+                self.send_window_update(0, self._unacked_bytes)
+                self._unacked_bytes = 0
         return frame
 
-    def headers(self, frame: HeadersFrame) -> list[Header]:
+    def decode_headers(self, frame: HeadersFrame) -> list[Header]:
         """Decode the headers of a frame.
 
         The HPACK decoder has state, so call this exactly once for each HEADERS frame, in order.
@@ -285,52 +290,52 @@ class Hop:
         except HPACKError as error:
             raise RelayError(f"{type(error).__name__}: {error}") from error
 
-    def settings(self, frame: SettingsFrame) -> Mapping[int, int]:
+    def apply_settings(self, frame: SettingsFrame) -> Mapping[int, int]:
         """Apply and acknowledge a peer's settings; return those to pass on to the other peer."""
-        first = frame.settings.get(SettingsFrame.INITIAL_WINDOW_SIZE)
-        if first is not None:
-            change = first - self.initial_window
-            self.initial_window = first
-            for flow in tuple(self.flows.values()):
-                flow.widen(change)
-        self.say(SettingsFrame(flags=("ACK",)))
+        initial_window = frame.settings.get(SettingsFrame.INITIAL_WINDOW_SIZE)
+        if initial_window is not None:
+            change = initial_window - self.initial_window
+            self.initial_window = initial_window
+            for queue in tuple(self.send_queues.values()):
+                queue.grow_window(change)
+        self.send_frame(SettingsFrame(flags=("ACK",)))
         return {
             name: value
             for name, value in frame.settings.items()
-            if name <= KNOWN_SETTING_MAX and name not in OUR_OWN
+            if name <= KNOWN_SETTING_MAX and name not in HOP_BY_HOP_SETTINGS
         }
 
-    def widen(self, frame: WindowUpdateFrame) -> None:
+    def on_window_update(self, frame: WindowUpdateFrame) -> None:
         """Handle a WINDOW_UPDATE frame: enlarge the send window, and send what was waiting."""
-        size = frame.window_increment
+        size_bytes = frame.window_increment
         if frame.stream_id:
-            if (flow := self.flows.get(frame.stream_id)) is not None:
-                flow.widen(size)
+            if (queue := self.send_queues.get(frame.stream_id)) is not None:
+                queue.grow_window(size_bytes)
             return
-        self.window += size
-        for flow in tuple(self.flows.values()):
-            flow.flush()
+        self.window += size_bytes
+        for queue in tuple(self.send_queues.values()):
+            queue.flush()
 
-    def drop_waiting(self) -> bool:
+    def drop_queued(self) -> bool:
         """Drop the unsent headers, data and resets of all streams; return whether any existed."""
-        return sum(flow.drop_waiting() for flow in self.flows.values()) > 0
+        return sum(queue.drop_queued() for queue in self.send_queues.values()) > 0
 
-    def grant(self, stream: int, size: int) -> None:
-        """Allow the peer to send ``size`` more bytes on a stream; stream 0 means the connection."""
-        self.say(WindowUpdateFrame(stream, size))
+    def send_window_update(self, stream: int, size_bytes: int) -> None:
+        """Allow the peer to send ``size_bytes`` more bytes on a stream; stream 0 means the connection."""
+        self.send_frame(WindowUpdateFrame(stream, size_bytes))
 
-    def say_headers(self, stream: int, headers: Sequence[Header], *, end: bool) -> None:
+    def send_headers(self, stream: int, headers: Sequence[Header], *, end: bool) -> None:
         block = encode(headers)
-        first, rest = block[:FRAME_MAX], block[FRAME_MAX:]
-        frame: Frame = HeadersFrame(stream, first, flags=_ending(end))
+        first, rest = block[:FRAME_MAX_BYTES], block[FRAME_MAX_BYTES:]
+        frame: Frame = HeadersFrame(stream, first, flags=_end_stream_flags(end))
         while rest:
-            self.say(frame)
-            frame = ContinuationFrame(stream, rest[:FRAME_MAX])
-            rest = rest[FRAME_MAX:]
+            self.send_frame(frame)
+            frame = ContinuationFrame(stream, rest[:FRAME_MAX_BYTES])
+            rest = rest[FRAME_MAX_BYTES:]
         frame.flags.add("END_HEADERS")
-        self.say(frame)
+        self.send_frame(frame)
 
-    def say(self, frame: Frame) -> None:
+    def send_frame(self, frame: Frame) -> None:
         self.out += frame.serialize()
 
 
@@ -340,9 +345,9 @@ def encode(headers: Sequence[Header]) -> bytes:
     The headers are marked as never indexed (RFC 7541, 6.2.3), so they do not change the receiver's
     table. The relay can therefore drop, repeat and reorder blocks.
     """
-    never = [NeverIndexedHeaderTuple(name, value) for name, value in headers]
-    return Encoder().encode(never, huffman=False)
+    never_indexed = [NeverIndexedHeaderTuple(name, value) for name, value in headers]
+    return Encoder().encode(never_indexed, huffman=False)
 
 
-def _ending(end: bool) -> tuple[str, ...]:
+def _end_stream_flags(end: bool) -> tuple[str, ...]:
     return ("END_STREAM",) if end else ()

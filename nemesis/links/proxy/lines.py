@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from hearsay.nemesis.links.link_state import Gate
-from hearsay.nemesis.links.sampling import fate_of_request
+from hearsay.nemesis.links.link_state import LinkState
+from hearsay.nemesis.links.sampling import sample_request_action
 
 
-class _Late(NamedTuple):
-    """A message that is held back until ``due`` (seconds)."""
+class _DelayedLine(NamedTuple):
+    """A message that is held back until ``due_s`` (seconds)."""
 
-    due: float
+    due_s: float
     to_server: bool
     line: bytes
 
@@ -27,52 +27,54 @@ class LineRelay:
     collects in ``to_server`` and ``to_client``; the caller sends and clears these buffers.
     """
 
-    def __init__(self, forward: Gate, backward: Gate) -> None:
+    def __init__(self, forward: LinkState, backward: LinkState) -> None:
         self.to_server = bytearray()
         self.to_client = bytearray()
-        self._gates = {True: forward, False: backward}
-        self._unfinished = {True: b"", False: b""}
-        self._late: list[_Late] = []
+        self._states = {True: forward, False: backward}
+        self._partial_lines = {True: b"", False: b""}
+        self._delayed: list[_DelayedLine] = []
 
-    def receive(self, from_client: bool, data: bytes | memoryview, now: float) -> None:
-        """Handle bytes from the client or the server; ``now`` is monotonic time in seconds."""
-        *lines, rest = (self._unfinished[from_client] + data).split(b"\n")
-        self._unfinished[from_client] = rest
+    def receive(self, from_client: bool, data: bytes | memoryview, now_s: float) -> None:
+        """Handle bytes from the client or the server; ``now_s`` is monotonic time in seconds."""
+        *lines, rest = (self._partial_lines[from_client] + data).split(b"\n")
+        self._partial_lines[from_client] = rest
         for line in lines:
-            self._take(_Late(now, from_client, line + b"\n"))
+            self._apply_faults(_DelayedLine(now_s, from_client, line + b"\n"))
 
-    def _take(self, message: _Late) -> None:
+    def _apply_faults(self, message: _DelayedLine) -> None:
         """Drop, delay, repeat or just send ``message``, at random as the link's conditions say."""
-        gate = self._gates[message.to_server]
-        fate = fate_of_request(gate.calls, "", gate.draw)
-        gate.counts.requests_dropped += fate.lost
-        gate.counts.requests_repeated += fate.copies > 1
-        gate.counts.requests_delayed += fate.late_ns > 0
-        if fate.late_ns:
-            self._late += [message._replace(due=message.due + fate.late_ns / 1e9)] * fate.copies
-        elif not fate.lost:
-            self._send(message, fate.copies)
+        state = self._states[message.to_server]
+        action = sample_request_action(state.call_conditions, "", state.rand)
+        state.counts.requests_dropped += action.lost
+        state.counts.requests_repeated += action.copies > 1
+        state.counts.requests_delayed += action.delay_ns > 0
+        if action.delay_ns:
+            self._delayed += [
+                message._replace(due_s=message.due_s + action.delay_ns / 1e9)
+            ] * action.copies
+        elif not action.lost:
+            self._send(message, action.copies)
 
-    def _send(self, message: _Late, copies: int = 1) -> None:
+    def _send(self, message: _DelayedLine, copies: int = 1) -> None:
         (self.to_server if message.to_server else self.to_client).extend(message.line * copies)
 
-    def next_due(self) -> float | None:
+    def next_due_s(self) -> float | None:
         """Return when the next delayed line is due, in seconds; ``None`` if none is delayed."""
-        return min((message.due for message in self._late), default=None)
+        return min((message.due_s for message in self._delayed), default=None)
 
-    def let_go(self, now: float) -> None:
-        """Send the delayed lines whose delay is over at ``now``."""
-        due = sorted(message for message in self._late if message.due <= now)
-        self._late = [message for message in self._late if message.due > now]
+    def release_due(self, now_s: float) -> None:
+        """Send the delayed lines whose delay is over at ``now_s``."""
+        due = sorted(message for message in self._delayed if message.due_s <= now_s)
+        self._delayed = [message for message in self._delayed if message.due_s > now_s]
         for message in due:
             self._send(message)
 
-    def let_all_go(self) -> None:
+    def release_all(self) -> None:
         """Send all lines that a fault has delayed, without waiting any longer."""
-        self.let_go(float("inf"))
+        self.release_due(float("inf"))
 
     def drop_held(self, *, to_server: bool) -> bool:
         """Drop the lines being delayed in one direction.  Return whether there were any."""
-        before = len(self._late)
-        self._late = [message for message in self._late if message.to_server != to_server]
-        return len(self._late) < before
+        before = len(self._delayed)
+        self._delayed = [message for message in self._delayed if message.to_server != to_server]
+        return len(self._delayed) < before

@@ -33,7 +33,7 @@ class Listener:
         """
         self._loop = asyncio.get_running_loop()
         self._admit = admit
-        self._resume: asyncio.TimerHandle | None = None
+        self._resume_timer: asyncio.TimerHandle | None = None
         self._closed = False
         try:
             self._socket = socket.create_server((LOOPBACK, 0), backlog=_BACKLOG)
@@ -43,11 +43,11 @@ class Listener:
         self._socket.setblocking(False)
         self.address: Final[Address] = self._socket.getsockname()
         self._loop.add_reader(self._socket, self.accept)
-        self._datagrams: socket.socket | None = None
+        self._udp_socket: socket.socket | None = None
         with suppress(OSError):  # Some other program has this port for UDP.
-            self._datagrams = socket.socket(type=socket.SOCK_DGRAM)
-            self._datagrams.bind(self.address)
-            self._loop.add_reader(self._datagrams, self._complain, self._datagrams, purpose)
+            self._udp_socket = socket.socket(type=socket.SOCK_DGRAM)
+            self._udp_socket.bind(self.address)
+            self._loop.add_reader(self._udp_socket, self._on_datagram, self._udp_socket, purpose)
 
     def accept(self) -> None:
         """Accept all waiting connections and pass them to ``admit``; do nothing once closed."""
@@ -59,7 +59,7 @@ class Listener:
             except OSError as error:
                 if error.errno not in OUT_OF_RESOURCES:
                     raise
-                self._pause()
+                self._pause_accepting()
                 return
             self._admit(accepted)
 
@@ -68,28 +68,28 @@ class Listener:
         if self._closed:
             return
         self._closed = True
-        if self._resume is not None:
-            self._resume.cancel()
+        if self._resume_timer is not None:
+            self._resume_timer.cancel()
         self._loop.remove_reader(self._socket)
         self._socket.close()
-        if self._datagrams is not None:
-            self._loop.remove_reader(self._datagrams)
-            self._datagrams.close()
+        if self._udp_socket is not None:
+            self._loop.remove_reader(self._udp_socket)
+            self._udp_socket.close()
 
-    def _complain(self, datagrams: socket.socket, purpose: str) -> None:
-        self._loop.remove_reader(datagrams)
+    def _on_datagram(self, udp_socket: socket.socket, purpose: str) -> None:
+        self._loop.remove_reader(udp_socket)
         raise NeedsHosts(
             f"a UDP datagram was sent to the proxy for {purpose}, but proxies carry only TCP;"
             f" {USE_HOSTS}"
         )
 
-    def _pause(self) -> None:
+    def _pause_accepting(self) -> None:
         # The socket stays readable while we are out of file descriptors. Without a pause, the event
         # loop would spin on it and starve the connections that could free some.
-        if self._resume is not None:
-            self._resume.cancel()
+        if self._resume_timer is not None:
+            self._resume_timer.cancel()
         self._loop.remove_reader(self._socket)
-        self._resume = self._loop.call_later(_ACCEPT_PAUSE_S, self._go_on)
+        self._resume_timer = self._loop.call_later(_ACCEPT_PAUSE_S, self._resume_accepting)
 
-    def _go_on(self) -> None:
+    def _resume_accepting(self) -> None:
         self._loop.add_reader(self._socket, self.accept)

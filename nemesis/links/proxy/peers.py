@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import UNIDENTIFIED
-from hearsay.nemesis.links.proxy.sock_diag import ask_kernel
+from hearsay.nemesis.links.proxy.sock_diag import query_sock_diag
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.ports import sockets_of
 
@@ -28,10 +28,10 @@ _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": "0A", "udp": "07"}
 """The state in /proc/net of a socket that anybody may connect or send to."""
 _IPV4_IN_IPV6: Final = socket.inet_pton(socket.AF_INET6, "::ffff:0.0.0.0")[:12]
-_SHOW_PEER: Final = 4
-_UNIX_ANSWER: Final = struct.Struct("=4xI8xHHI")
+_UDIAG_SHOW_PEER: Final = 4
+_UNIX_DIAG_MSG: Final = struct.Struct("=4xI8xHHI")
 """``unix_diag_msg`` and its first attribute: the inode; length and type; the peer's inode."""
-_PEER: Final = 2
+_UNIX_DIAG_PEER: Final = 2
 
 
 class _Address(NamedTuple):
@@ -41,27 +41,27 @@ class _Address(NamedTuple):
     port: int
 
 
-def connected_pairs(roots: Mapping[str, int]) -> set[tuple[str, str]]:
+def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
     """Return each pair of different nodes that hold the two ends of a connection, in both orders.
 
-    ``roots`` maps each node to the ID of its top process; all its descendants belong to the node.
+    ``root_pids`` maps each node to the ID of its top process; all its descendants belong to the node.
     """
     owners = {
         inode: node
-        for process, node in _nodes_by_process(roots).items()
+        for process, node in _nodes_by_process(root_pids).items()
         for inode in sockets_of(process.pid)
     }
-    ends = (*_internet_ends("tcp"), *_internet_ends("udp"), *_unix_ends())
+    ends = (*_inet_socket_pairs("tcp"), *_inet_socket_pairs("udp"), *_unix_socket_pairs())
     pairs = {(owners[near], owners[far]) for near, far in ends if {near, far} <= owners.keys()}
     return {each for a, b in pairs if a != b for each in ((a, b), (b, a))}
 
 
-def _nodes_by_process(roots: Mapping[str, int]) -> dict[tree.TreeProcess, str]:
-    trees = tree.living_trees(roots.values())
-    return {process: node for node, root in roots.items() for process in trees[root]}
+def _nodes_by_process(root_pids: Mapping[str, int]) -> dict[tree.TreeProcess, str]:
+    trees = tree.list_trees(root_pids.values())
+    return {process: node for node, root in root_pids.items() for process in trees[root]}
 
 
-def _internet_ends(protocol: str) -> Iterator[tuple[int, int]]:
+def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
     """Yield the inode of each connected socket, and that of the socket that it talks to."""
     connections: dict[tuple[_Address, _Address], int] = {}
     listeners: dict[_Address, int] = {}
@@ -70,9 +70,9 @@ def _internet_ends(protocol: str) -> Iterator[tuple[int, int]]:
             for line in (tree.PROC / "net" / table).read_text().splitlines()[1:]:
                 _, local, remote, state, *_, inode = line.split()[:10]
                 if int(state, 16) == _ESTABLISHED:
-                    connections[_address(local), _address(remote)] = int(inode)
+                    connections[_parse_address(local), _parse_address(remote)] = int(inode)
                 elif state == _LISTENING[protocol]:
-                    listeners[_address(local)] = int(inode)
+                    listeners[_parse_address(local)] = int(inode)
     for (near, far), own in connections.items():
         # The other end has no inode of its own until it is accepted, and in UDP it never has one.
         other = connections.get((far, near)) or listeners.get(far)
@@ -82,7 +82,7 @@ def _internet_ends(protocol: str) -> Iterator[tuple[int, int]]:
             yield own, other
 
 
-def _address(text: str) -> _Address:
+def _parse_address(text: str) -> _Address:
     """Parse "0100007F:1F90": 32-bit words in the machine's byte order, and a port."""
     digits, _, port = text.partition(":")
     words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]
@@ -90,23 +90,23 @@ def _address(text: str) -> _Address:
     return _Address(host if any(host) else b"", int(port, 16))
 
 
-def _unix_ends() -> Iterator[tuple[int, int]]:
+def _unix_socket_pairs() -> Iterator[tuple[int, int]]:
     """Yield the inodes of the two ends of each connection between Unix sockets."""
-    question = struct.pack("=BBxxIII8x", socket.AF_UNIX, 0, 0xFFFFFFFF, 0, _SHOW_PEER)
-    for answer in ask_kernel(question, about_all=True):
-        if len(answer) >= _UNIX_ANSWER.size:
-            own, _, attribute, other = _UNIX_ANSWER.unpack_from(answer)
-            if attribute == _PEER:
+    request = struct.pack("=BBxxIII8x", socket.AF_UNIX, 0, 0xFFFFFFFF, 0, _UDIAG_SHOW_PEER)
+    for answer in query_sock_diag(request, dump=True):
+        if len(answer) >= _UNIX_DIAG_MSG.size:
+            own, _, attribute, other = _UNIX_DIAG_MSG.unpack_from(answer)
+            if attribute == _UNIX_DIAG_PEER:
                 yield own, other
 
 
-_ANY_COOKIE: Final = b"\xff" * 8
-_STATE_AT: Final = 1
-_INODE_AT: Final = 68
+_INET_DIAG_NOCOOKIE: Final = b"\xff" * 8
+_STATE_OFFSET: Final = 1
+_INODE_OFFSET: Final = 68
 """The byte offset of the inode in a netlink answer: the last field of ``inet_diag_msg``."""
 
 
-class Openers:
+class CallerLookup:
     """Identifies the node that opened a connection.
 
     It looks for the process that holds the connection's other end. Listing the processes of all
@@ -114,10 +114,10 @@ class Openers:
     connection of a burst took that long, nodes would time out and connect again, without end.
     """
 
-    def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
-        """Store ``roots``, a callback that maps each running node to its top process's PID."""
-        self._roots = roots
-        self._known: dict[tree.TreeProcess, str] = {}
+    def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
+        """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
+        self._root_pids = root_pids
+        self._process_nodes: dict[tree.TreeProcess, str] = {}
         self._owners: dict[int, str] = {}
 
     def __call__(self, accepted: socket.socket) -> str:
@@ -126,28 +126,28 @@ class Openers:
         ``accepted`` is our end of the connection. Linux does not tell who had a socket that is
         closed; the result is then ``UNIDENTIFIED``.
         """
-        inode, _ = _other_end(accepted)
+        inode, _ = _peer_socket(accepted)
         if not inode:
             return UNIDENTIFIED
-        if found := self._owners.get(inode) or self._owner(inode):
+        if found := self._owners.get(inode) or self._find_owner(inode):
             return found
         if inode in sockets_of(os.getpid()):
             return CLIENTS
-        self._known = _nodes_by_process(self._roots())
-        if found := self._owner(inode):
+        self._process_nodes = _nodes_by_process(self._root_pids())
+        if found := self._find_owner(inode):
             return found
         # A node may have closed the socket while we were looking for it.
-        return CLIENTS if _other_end(accepted) == (inode, _ESTABLISHED) else UNIDENTIFIED
+        return CLIENTS if _peer_socket(accepted) == (inode, _ESTABLISHED) else UNIDENTIFIED
 
-    def _owner(self, inode: int) -> str | None:
+    def _find_owner(self, inode: int) -> str | None:
         self._owners = {}
-        for member, node in self._known.items():
-            if (inodes := sockets_of(member.pid)) and tree.lives(member):
+        for member, node in self._process_nodes.items():
+            if (inodes := sockets_of(member.pid)) and tree.is_alive(member):
                 self._owners |= dict.fromkeys(inodes, node)
         return self._owners.get(inode)
 
 
-def _other_end(accepted: socket.socket) -> tuple[int, int]:
+def _peer_socket(accepted: socket.socket) -> tuple[int, int]:
     """Return the inode (0 if closed) and TCP state of the socket that connected to ``accepted``."""
     try:
         ends = accepted.getpeername(), accepted.getsockname()
@@ -155,8 +155,8 @@ def _other_end(accepted: socket.socket) -> tuple[int, int]:
         return 0, 0  # The connection is over.
     ports = struct.pack(">HH", ends[0][1], ends[1][1])
     hosts = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in ends)
-    question = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
-    for answer in ask_kernel(question + ports + hosts + bytes(4) + _ANY_COOKIE):
-        (inode,) = struct.unpack_from("=I", answer, _INODE_AT)
-        return inode, answer[_STATE_AT]
+    request = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
+    for answer in query_sock_diag(request + ports + hosts + bytes(4) + _INET_DIAG_NOCOOKIE):
+        (inode,) = struct.unpack_from("=I", answer, _INODE_OFFSET)
+        return inode, answer[_STATE_OFFSET]
     return 0, 0  # There is no such socket any more.

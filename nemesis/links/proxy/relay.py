@@ -26,7 +26,7 @@ from hyperframe.frame import (
 )
 
 from hearsay.nemesis.links.conditions import RpcFaultKind
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.proxy.http2 import (
     HEADER_BYTES,
     PREFACE,
@@ -34,18 +34,23 @@ from hearsay.nemesis.links.proxy.http2 import (
     Header,
     Headers,
     Hop,
-    Inflow,
-    Outflow,
+    ReceiveWindow,
     Reset,
+    SendQueue,
 )
-from hearsay.nemesis.links.sampling import OVERTAKEN_MAX_NS, Fate, fate_of_reply, fate_of_request
+from hearsay.nemesis.links.sampling import (
+    REORDER_MAX_NS,
+    FaultAction,
+    sample_reply_action,
+    sample_request_action,
+)
 
-DETAILS: Final = "error injected by the proxy"
-_ANSWER: Final[tuple[Header, ...]] = (
+ERROR_DETAILS: Final = "error injected by the proxy"
+_RESPONSE_HEADERS: Final[tuple[Header, ...]] = (
     (b":status", b"200"),
     (b"content-type", b"application/grpc"),
 )
-_LAST_STREAM: Final = 0x7FFFFFFF
+_STREAM_ID_MAX: Final = 0x7FFFFFFF
 
 
 @dataclass(slots=True, eq=False)
@@ -56,9 +61,9 @@ class _Call:
     call is duplicated, none if it is dropped. ``reply`` is the outgoing stream to the client.
     """
 
-    reply: Outflow
-    inflow: Inflow
-    requests: list[Outflow] = field(default_factory=list)
+    reply: SendQueue
+    window: ReceiveWindow
+    requests: list[SendQueue] = field(default_factory=list)
     reply_lost: bool = False
     reply_begun: bool = False
     request_ended: bool = False
@@ -66,19 +71,19 @@ class _Call:
 
 
 @dataclass(slots=True, eq=False)
-class _Waiting:
-    """A postponed send: the callback ``go`` is called at the time ``due``, in seconds.
+class _DelayedSend:
+    """A postponed send: the callback ``send`` is called at the time ``due_s``, in seconds.
 
-    If ``overtaken`` is set, the wait also ends as soon as a newer request has been sent.
+    If ``is_reordered`` is set, the wait also ends as soon as a newer request has been sent.
     """
 
-    due: float
-    overtaken: bool
+    due_s: float
+    is_reordered: bool
     to_server: bool
-    go: Callable[[], None]
+    send: Callable[[], None]
 
 
-class ConnectionRelay:
+class GrpcRelay:
     """A filter that drops, repeats, delays, reorders or fails the gRPC calls of one connection.
 
     ``forward`` holds the faults and counters of the link from client to server, ``backward`` those
@@ -86,7 +91,7 @@ class ConnectionRelay:
     clears these buffers.
     """
 
-    def __init__(self, forward: Gate, backward: Gate) -> None:
+    def __init__(self, forward: LinkState, backward: LinkState) -> None:
         self._forward = forward
         self._backward = backward
         self._client = Hop()
@@ -94,85 +99,87 @@ class ConnectionRelay:
         self.to_server = self._server.out
         self.to_client = self._client.out
         self._is_http2: bool | None = None
-        self._first = {True: bytearray(), False: bytearray()}
+        self._first_bytes = {True: bytearray(), False: bytearray()}
         self._calls: dict[int, _Call] = {}
-        self._answered: dict[int, tuple[int, _Call]] = {}
+        self._server_streams: dict[int, tuple[int, _Call]] = {}
         """The streams that we opened to the server: stream ID -> (client's stream ID, call).
 
         The client's stream ID is 0 if the stream carries a duplicate request that we injected.
         """
-        self._forgotten_last = 0
+        self._last_finished_stream = 0
         """The highest of the client's stream IDs among finished calls; needed to relay GOAWAY."""
-        self._server_leaves = False
+        self._got_goaway = False
         """True if the server has sent GOAWAY, so that no more streams may be opened."""
-        self._inflows: dict[int, Inflow] = {}
+        self._windows: dict[int, ReceiveWindow] = {}
         self._next_stream = 1
-        self._waiting: list[_Waiting] = []
-        self._now = 0.0
+        self._delayed: list[_DelayedSend] = []
+        self._now_s = 0.0
 
     # --- input and output --------------------------------------------------------------
 
-    def receive(self, from_client: bool, data: bytes | memoryview, now: float) -> None:
-        """Handle bytes from the client or the server; ``now`` is monotonic time in seconds.
+    def receive(self, from_client: bool, data: bytes | memoryview, now_s: float) -> None:
+        """Handle bytes from the client or the server; ``now_s`` is monotonic time in seconds.
 
         Raises:
             RelayError: One side broke the protocol, so the connection is of no further use.
         """
-        self._now = now
+        self._now_s = now_s
         if self._is_http2 is None:
-            self._first[from_client] += data
-            self._recognize()
+            self._first_bytes[from_client] += data
+            self._detect_protocol()
         elif self._is_http2:
             self._receive(from_client, data)
         else:
             (self.to_server if from_client else self.to_client).extend(data)
 
-    def _recognize(self) -> None:
+    def _detect_protocol(self) -> None:
         """Decide from the first bytes whether this is HTTP/2; if not, pass them on unchanged."""
-        said, heard = self._first[True], self._first[False]
-        if not PREFACE.startswith(said[: len(PREFACE)]) or not _may_be_settings(heard):
+        client_bytes, server_bytes = self._first_bytes[True], self._first_bytes[False]
+        if not PREFACE.startswith(client_bytes[: len(PREFACE)]) or not _may_be_settings(
+            server_bytes
+        ):
             self._is_http2 = False
-            self.to_server += said
-            self.to_client += heard
-        elif len(said) >= len(PREFACE):
+            self.to_server += client_bytes
+            self.to_client += server_bytes
+        elif len(client_bytes) >= len(PREFACE):
             self._is_http2 = True
-            self._client.begin()
-            self._server.begin(PREFACE)
-            self._receive(True, bytes(said[len(PREFACE) :]))
-            self._receive(False, bytes(heard))
+            self._client.send_preface()
+            self._server.send_preface(PREFACE)
+            self._receive(True, bytes(client_bytes[len(PREFACE) :]))
+            self._receive(False, bytes(server_bytes))
 
     def _receive(self, from_client: bool, data: bytes | memoryview) -> None:
         hop, other = (self._client, self._server) if from_client else (self._server, self._client)
         for frame in hop.receive(data):
             match frame:
                 case SettingsFrame() if "ACK" not in frame.flags:
-                    if pass_on := hop.settings(frame):
-                        other.say(SettingsFrame(settings=dict(pass_on)))
+                    if forwarded := hop.apply_settings(frame):
+                        other.send_frame(SettingsFrame(settings=dict(forwarded)))
                 case PingFrame():
-                    other.say(frame)
+                    other.send_frame(frame)
                 case WindowUpdateFrame():
-                    hop.widen(frame)
+                    hop.on_window_update(frame)
                 case GoAwayFrame():
-                    if not from_client and frame.last_stream_id != _LAST_STREAM:
-                        self._server_leaves = True
-                        frame.last_stream_id = self._renumbered(frame.last_stream_id)
-                    other.say(frame)
+                    if not from_client and frame.last_stream_id != _STREAM_ID_MAX:
+                        self._got_goaway = True
+                        frame.last_stream_id = self._last_client_stream(frame.last_stream_id)
+                    other.send_frame(frame)
                 case HeadersFrame() if from_client:
-                    self._request_headers(frame)
+                    self._on_request_headers(frame)
                 case HeadersFrame():
-                    self._reply_headers(frame)
+                    self._on_reply_headers(frame)
                 case DataFrame() if from_client:
-                    self._request_data(frame)
+                    self._on_request_data(frame)
                 case DataFrame():
-                    self._reply_data(frame)
+                    self._on_reply_data(frame)
                 case RstStreamFrame() if from_client:
-                    self._cancelled(frame)
+                    self._on_client_reset(frame)
                 case RstStreamFrame():
-                    self._aborted(frame)
+                    self._on_server_reset(frame)
                 case _:
                     pass
 
-    def _renumbered(self, last: int) -> int:
+    def _last_client_stream(self, last: int) -> int:
         """Translate the last stream number in the server's GOAWAY to the client's numbering.
 
         A gRPC client assumes that streams with higher numbers were not executed, and retries them.
@@ -180,129 +187,137 @@ class ConnectionRelay:
         executed. That includes finished calls, because we may have delayed or dropped their
         answers.
         """
-        heard = [number for stream, (number, _) in self._answered.items() if stream <= last]
-        return max([self._forgotten_last, *heard])
+        executed = [
+            client_stream
+            for stream, (client_stream, _) in self._server_streams.items()
+            if stream <= last
+        ]
+        return max([self._last_finished_stream, *executed])
 
     # --- delayed messages --------------------------------------------------------------
 
-    def next_due(self) -> float | None:
+    def next_due_s(self) -> float | None:
         """Return when the next delayed request or reply is due, in seconds, or ``None``."""
-        return min((waiting.due for waiting in self._waiting), default=None)
+        return min((delayed.due_s for delayed in self._delayed), default=None)
 
-    def let_go(self, now: float) -> None:
-        """Send the delayed requests and replies that are due at ``now``."""
-        self._now = now
-        self._let_go([waiting for waiting in self._waiting if waiting.due <= now])
+    def release_due(self, now_s: float) -> None:
+        """Send the delayed requests and replies that are due at ``now_s``."""
+        self._now_s = now_s
+        self._release([delayed for delayed in self._delayed if delayed.due_s <= now_s])
 
-    def let_all_go(self) -> None:
+    def release_all(self) -> None:
         """Send all requests and replies that a fault has delayed, without waiting any longer."""
-        self._let_go(list(self._waiting))
+        self._release(list(self._delayed))
 
-    def _overtake(self) -> None:
+    def _release_reordered(self) -> None:
         """Send the requests that were waiting to be overtaken, now that a newer one has passed."""
-        self._let_go([waiting for waiting in self._waiting if waiting.overtaken])
+        self._release([delayed for delayed in self._delayed if delayed.is_reordered])
 
-    def _let_go(self, due: list[_Waiting]) -> None:
-        for waiting in sorted(due, key=lambda waiting: waiting.due):
-            self._waiting.remove(waiting)
-        for waiting in sorted(due, key=lambda waiting: waiting.due):
-            waiting.go()
+    def _release(self, due: list[_DelayedSend]) -> None:
+        for delayed in sorted(due, key=lambda delayed: delayed.due_s):
+            self._delayed.remove(delayed)
+        for delayed in sorted(due, key=lambda delayed: delayed.due_s):
+            delayed.send()
 
     def drop_held(self, *, to_server: bool) -> bool:
         """Drop all that is delayed or queued in one direction.  Return whether there was any."""
-        lost = [waiting for waiting in self._waiting if waiting.to_server == to_server]
-        self._waiting = [waiting for waiting in self._waiting if waiting.to_server != to_server]
-        return (self._server if to_server else self._client).drop_waiting() or bool(lost)
+        lost = [delayed for delayed in self._delayed if delayed.to_server == to_server]
+        self._delayed = [delayed for delayed in self._delayed if delayed.to_server != to_server]
+        return (self._server if to_server else self._client).drop_queued() or bool(lost)
 
-    def _hold(self, fate: Fate, go: Callable[[], None], *, to_server: bool = True) -> None:
-        if RpcFaultKind.REORDER in fate.kinds:
-            self._forward.counts.requests_overtaken += 1
-            due = self._now + OVERTAKEN_MAX_NS / 1e9
+    def _hold(
+        self, action: FaultAction, send: Callable[[], None], *, to_server: bool = True
+    ) -> None:
+        if RpcFaultKind.REORDER in action.kinds:
+            self._forward.counts.requests_reordered += 1
+            due_s = self._now_s + REORDER_MAX_NS / 1e9
         else:
-            due = self._now + fate.late_ns / 1e9
-        self._waiting.append(_Waiting(due, RpcFaultKind.REORDER in fate.kinds, to_server, go))
+            due_s = self._now_s + action.delay_ns / 1e9
+        self._delayed.append(
+            _DelayedSend(due_s, RpcFaultKind.REORDER in action.kinds, to_server, send)
+        )
 
     # --- requests ----------------------------------------------------------------------
 
-    def _request_fate(self, method: str) -> Fate:
+    def _request_action(self, method: str) -> FaultAction:
         counts = self._forward.counts
-        fate = fate_of_request(self._forward.calls, method, self._forward.draw)
-        if fate.status:
+        action = sample_request_action(self._forward.call_conditions, method, self._forward.rand)
+        if action.status:
             counts.requests_failed += 1
-        elif fate.lost:
+        elif action.lost:
             counts.requests_dropped += 1
-        counts.requests_repeated += fate.copies > 1
-        counts.requests_delayed += fate.late_ns > 0
-        return fate
+        counts.requests_repeated += action.copies > 1
+        counts.requests_delayed += action.delay_ns > 0
+        return action
 
-    def _request_headers(self, frame: HeadersFrame) -> None:
-        headers = self._client.headers(frame)
+    def _on_request_headers(self, frame: HeadersFrame) -> None:
+        headers = self._client.decode_headers(frame)
         end = "END_STREAM" in frame.flags
         call = self._calls.get(frame.stream_id)
         if call is None:
             path = dict(headers).get(b":path", b"").decode("ascii", "replace")
             call = self._open(frame.stream_id, path.rpartition("/")[2])
-        for flow in call.requests:
-            flow.put(Headers(headers, end))
+        for queue in call.requests:
+            queue.put(Headers(headers, end))
         self._end_request(frame.stream_id, call, end)
 
     def _open(self, stream: int, method: str) -> _Call:
-        reply = Outflow(self._client, stream)
-        inflow = Inflow(self._client, stream)
-        call = self._calls[stream] = _Call(reply, inflow)
-        fate = self._request_fate(method)
-        call.reply_lost = RpcFaultKind.DROP_REPLY in fate.kinds
-        if fate.status:
-            self._fail(call, fate.status)
-        elif not fate.lost:
-            for number in (stream, *(0 for _ in range(fate.copies - 1))):
-                if fate.late_ns or RpcFaultKind.REORDER in fate.kinds:
-                    self._send_later(fate, number, call)
+        reply = SendQueue(self._client, stream)
+        window = ReceiveWindow(self._client, stream)
+        call = self._calls[stream] = _Call(reply, window)
+        action = self._request_action(method)
+        call.reply_lost = RpcFaultKind.DROP_REPLY in action.kinds
+        if action.status:
+            self._fail(call, action.status)
+        elif not action.lost:
+            for client_stream in (stream, *(0 for _ in range(action.copies - 1))):
+                if action.delay_ns or RpcFaultKind.REORDER in action.kinds:
+                    self._send_later(action, client_stream, call)
                 else:
-                    self._send(number, call)
+                    self._send(client_stream, call)
         return call
 
-    def _send(self, number: int, call: _Call, flow: Outflow | None = None) -> None:
+    def _send(self, client_stream: int, call: _Call, queue: SendQueue | None = None) -> None:
         """Open a stream to the server for ``call``.
 
-        ``number`` is the client's stream number, or 0 if we are injecting a duplicate request.
-        ``flow`` has the data queued so far, if the request was delayed.
+        ``client_stream`` is the client's stream number, or 0 if we are injecting a duplicate request.
+        ``queue`` has the data queued so far, if the request was delayed.
         """
-        if flow is None:
-            flow = Outflow(self._server)
-            call.requests.append(flow)
-        if self._server_leaves:
+        if queue is None:
+            queue = SendQueue(self._server)
+            call.requests.append(queue)
+        if self._got_goaway:
             return  # After GOAWAY, the client knows that this call was not executed, and may retry.
         stream = self._next_stream
         self._next_stream += 2
-        self._answered[stream] = number, call
-        self._inflows[stream] = Inflow(self._server, stream)
-        flow.open(stream)
+        self._server_streams[stream] = client_stream, call
+        self._windows[stream] = ReceiveWindow(self._server, stream)
+        queue.open(stream)
 
-    def _send_later(self, fate: Fate, number: int, call: _Call) -> None:
-        flow = Outflow(self._server)
-        call.requests.append(flow)
+    def _send_later(self, action: FaultAction, client_stream: int, call: _Call) -> None:
+        queue = SendQueue(self._server)
+        call.requests.append(queue)
 
-        def go() -> None:
-            if flow in call.requests:  # The client did not cancel it meanwhile.
-                self._send(number, call, flow)
+        def send() -> None:
+            if queue in call.requests:  # The client did not cancel it meanwhile.
+                self._send(client_stream, call, queue)
 
-        self._hold(fate, go)
+        self._hold(action, send)
 
     def _fail(self, call: _Call, status: int) -> None:
         call.reply_lost = call.reply_ended = True
         call.reply.put(
             Headers(
                 (
-                    *_ANSWER,
+                    *_RESPONSE_HEADERS,
                     (b"grpc-status", b"%d" % status),
-                    (b"grpc-message", DETAILS.encode()),
+                    (b"grpc-message", ERROR_DETAILS.encode()),
                 ),
                 end=True,
             )
         )
 
-    def _request_data(self, frame: DataFrame) -> None:
+    def _on_request_data(self, frame: DataFrame) -> None:
         call = self._calls.get(frame.stream_id)
         if call is None:
             return
@@ -310,9 +325,9 @@ class ConnectionRelay:
         # The first flow returns the client's flow-control credit once its data is sent. Padding and
         # lost calls are never sent, so their credit is returned here.
         padding = frame.flow_controlled_length - len(frame.data)
-        call.inflow.grant(padding if call.requests else frame.flow_controlled_length)
-        for at, flow in enumerate(call.requests):
-            flow.put(Data(frame.data, end, None if at else call.inflow))
+        call.window.grant(padding if call.requests else frame.flow_controlled_length)
+        for index, queue in enumerate(call.requests):
+            queue.put(Data(frame.data, end, None if index else call.window))
         self._end_request(frame.stream_id, call, end)
 
     def _end_request(self, stream: int, call: _Call, end: bool) -> None:
@@ -321,35 +336,35 @@ class ConnectionRelay:
         call.request_ended = True
         if call.reply_ended:
             self._calls.pop(stream, None)
-        if any(flow.stream for flow in call.requests):
-            self._overtake()
+        if any(queue.stream for queue in call.requests):
+            self._release_reordered()
 
-    def _cancelled(self, frame: RstStreamFrame) -> None:
+    def _on_client_reset(self, frame: RstStreamFrame) -> None:
         call = self._calls.pop(frame.stream_id, None)
         if call is None:
             return
         code = frame.error_code
-        for flow in call.requests:
-            flow.reset(code)
-            self._forget(flow.stream)
+        for queue in call.requests:
+            queue.reset(code)
+            self._forget(queue.stream)
         call.requests.clear()
         call.reply.close()
 
     # --- replies -----------------------------------------------------------------------
 
-    def _reply_to(self, frame: Frame) -> _Call | None:
+    def _call_of_reply(self, frame: Frame) -> _Call | None:
         """Return the client's call that ``frame`` answers.
 
         Return ``None`` if the stream is unknown, or if ``frame`` answers a duplicate request that
         the proxy injected.
         """
-        number, call = self._answered.get(frame.stream_id, (0, None))
-        return call if number else None
+        client_stream, call = self._server_streams.get(frame.stream_id, (0, None))
+        return call if client_stream else None
 
-    def _reply_headers(self, frame: HeadersFrame) -> None:
-        headers = self._server.headers(frame)
+    def _on_reply_headers(self, frame: HeadersFrame) -> None:
+        headers = self._server.decode_headers(frame)
         end = "END_STREAM" in frame.flags
-        call = self._reply_to(frame)
+        call = self._call_of_reply(frame)
         if call is not None:
             if not call.reply_begun:
                 self._begin_reply(call)
@@ -362,60 +377,62 @@ class ConnectionRelay:
         if call.reply_lost:
             self._forward.counts.replies_dropped += 1
             return
-        fate = self._reply_fate()
-        call.reply_lost = fate.lost
-        if fate.late_ns:
+        action = self._reply_action()
+        call.reply_lost = action.lost
+        if action.delay_ns:
             call.reply.held = True
-            self._hold(fate, call.reply.release, to_server=False)
+            self._hold(action, call.reply.release, to_server=False)
 
-    def _reply_fate(self) -> Fate:
+    def _reply_action(self) -> FaultAction:
         counts = self._backward.counts
-        fate = fate_of_reply(self._backward.calls, self._backward.draw)
-        counts.replies_dropped += fate.lost
-        counts.replies_delayed += bool(fate.late_ns)
-        return fate
+        action = sample_reply_action(self._backward.call_conditions, self._backward.rand)
+        counts.replies_dropped += action.lost
+        counts.replies_delayed += bool(action.delay_ns)
+        return action
 
-    def _reply_data(self, frame: DataFrame) -> None:
-        inflow = self._inflows.get(frame.stream_id)
-        if inflow is None:
+    def _on_reply_data(self, frame: DataFrame) -> None:
+        window = self._windows.get(frame.stream_id)
+        if window is None:
             return
         end = "END_STREAM" in frame.flags
-        call = self._reply_to(frame)
+        call = self._call_of_reply(frame)
         if call is None or call.reply_lost:
-            inflow.grant(frame.flow_controlled_length)
+            window.grant(frame.flow_controlled_length)
         else:
-            inflow.grant(frame.flow_controlled_length - len(frame.data))
-            call.reply.put(Data(frame.data, end, inflow))
+            window.grant(frame.flow_controlled_length - len(frame.data))
+            call.reply.put(Data(frame.data, end, window))
         self._end_reply(frame.stream_id, end)
 
     def _end_reply(self, stream: int, end: bool) -> None:
-        number, call = self._answered.get(stream, (0, None))
+        client_stream, call = self._server_streams.get(stream, (0, None))
         if not end or call is None:
             return
         self._forget(stream)
-        if number and not call.reply_lost:
+        if client_stream and not call.reply_lost:
             call.reply_ended = True
             if call.request_ended:
-                self._calls.pop(number, None)
+                self._calls.pop(client_stream, None)
 
-    def _aborted(self, frame: RstStreamFrame) -> None:
-        number, call = self._answered.get(frame.stream_id, (0, None))
+    def _on_server_reset(self, frame: RstStreamFrame) -> None:
+        client_stream, call = self._server_streams.get(frame.stream_id, (0, None))
         self._forget(frame.stream_id)
         if call is None:
             return
-        for flow in call.requests:
-            if flow.stream == frame.stream_id:
-                flow.close()
-        if number and not call.reply_lost:
+        for queue in call.requests:
+            if queue.stream == frame.stream_id:
+                queue.close()
+        if client_stream and not call.reply_lost:
             call.reply.put(Reset(frame.error_code))
-            self._calls.pop(number, None)
+            self._calls.pop(client_stream, None)
 
     def _forget(self, stream: int) -> None:
-        number, _ = self._answered.pop(stream, (0, None))
-        self._forgotten_last = max(self._forgotten_last, number)
-        self._inflows.pop(stream, None)
+        client_stream, _ = self._server_streams.pop(stream, (0, None))
+        self._last_finished_stream = max(self._last_finished_stream, client_stream)
+        self._windows.pop(stream, None)
 
 
-def _may_be_settings(heard: bytearray) -> bool:
-    """Return whether ``heard`` could start a SETTINGS frame, which HTTP/2 servers send first."""
-    return len(heard) < HEADER_BYTES or (heard[3] == SettingsFrame.type and not any(heard[5:9]))
+def _may_be_settings(server_bytes: bytearray) -> bool:
+    """Return whether ``server_bytes`` could start a SETTINGS frame, which HTTP/2 servers send first."""
+    return len(server_bytes) < HEADER_BYTES or (
+        server_bytes[3] == SettingsFrame.type and not any(server_bytes[5:9])
+    )

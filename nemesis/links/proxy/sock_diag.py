@@ -12,32 +12,35 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-_SOCK_DIAG: Final = 4
+_NETLINK_SOCK_DIAG: Final = 4
 """The netlink protocol by which the kernel describes sockets (NETLINK_SOCK_DIAG)."""
-_BY_FAMILY: Final = 20
+_SOCK_DIAG_BY_FAMILY: Final = 20
 """The netlink message type of a query about a socket, and of its answer (SOCK_DIAG_BY_FAMILY)."""
-_REQUEST: Final = 1
-_DUMP: Final = 0x300
-_HEADER: Final = struct.Struct("=IHHII")
+_NLM_F_REQUEST: Final = 1
+_NLM_F_DUMP: Final = 0x300
+_NLMSGHDR: Final = struct.Struct("=IHHII")
 """Length, type, flags, sequence, port: the beginning of every netlink message."""
 
 
-def ask_kernel(question: bytes, *, about_all: bool = False) -> Iterator[bytes]:
+def query_sock_diag(request: bytes, *, dump: bool = False) -> Iterator[bytes]:
     """Send a request of sock_diag(7); yield the description of each socket that it asks about.
 
     Yield nothing if there is no such socket, or if the kernel does not answer such questions.
     """
-    flags = _REQUEST | _DUMP * about_all
-    header = _HEADER.pack(_HEADER.size + len(question), _BY_FAMILY, flags, 0, 0)
-    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
-        kernel.send(header + question)
+    flags = _NLM_F_REQUEST | _NLM_F_DUMP * dump
+    header = _NLMSGHDR.pack(_NLMSGHDR.size + len(request), _SOCK_DIAG_BY_FAMILY, flags, 0, 0)
+    with (
+        suppress(OSError),
+        socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as netlink,
+    ):
+        netlink.send(header + request)
         answers = b""
         while True:
-            answers = answers or kernel.recv(1 << 16)
-            length, kind, *_ = _HEADER.unpack_from(answers)
-            if kind != _BY_FAMILY:  # An error, or the end of the list.
+            answers = answers or netlink.recv(1 << 16)
+            length, kind, *_ = _NLMSGHDR.unpack_from(answers)
+            if kind != _SOCK_DIAG_BY_FAMILY:  # An error, or the end of the list.
                 return
-            yield answers[_HEADER.size : length]
-            if not about_all:
+            yield answers[_NLMSGHDR.size : length]
+            if not dump:
                 return
             answers = answers[length:]

@@ -5,46 +5,46 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 
-from hearsay.nemesis.links.link_state import READ_MAX, Gate
+from hearsay.nemesis.links.link_state import READ_MAX_BYTES, LinkState
 from hearsay.nemesis.links.proxy.connection import Address, Connection
 from hearsay.nemesis.links.proxy.endpoint import refuse
 from hearsay.nemesis.links.proxy.lines import LineRelay
 from hearsay.nemesis.links.proxy.listener import Listener
-from hearsay.nemesis.links.proxy.relay import ConnectionRelay
+from hearsay.nemesis.links.proxy.relay import GrpcRelay
 
 
 class Proxy:
     """Forwards accepted connections to a target address, which ``retarget`` can change.
 
-    A ``Gate`` holds the faults of a one-way link: ``forward`` for bytes from the caller,
+    A ``LinkState`` holds the faults of a one-way link: ``forward`` for bytes from the caller,
     ``backward`` for bytes to the caller. The proxy starts no task: all bytes move in callbacks of
     the running event loop.
     """
 
     def __init__(
         self,
-        forward: Gate,
-        backward: Gate,
+        forward: LinkState,
+        backward: LinkState,
         *,
         listens: bool = True,
-        has_lines: bool = False,
+        is_line_based: bool = False,
     ) -> None:
         """Listen on a free port at once, unless ``listens`` is false.
 
         Args:
             forward, backward: The active faults and counters of the links to the target and back.
             listens: True if the proxy has its own port; otherwise sockets are passed to ``admit``.
-            has_lines: True if each message on its connections is a line.
+            is_line_based: True if each message on its connections is a line.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.
         """
         self.forward = forward
         self.backward = backward
-        self._has_lines = has_lines
+        self._is_line_based = is_line_based
         self._target: Address | None = None
         self._connections: dict[Connection, None] = {}
-        self._scratch = memoryview(bytearray(READ_MAX))
+        self._scratch = memoryview(bytearray(READ_MAX_BYTES))
         self._closed = False
         purpose = f"the link from {forward.link.source} to {forward.link.target}"
         self._listener = Listener(purpose, self.admit) if listens else None
@@ -70,34 +70,34 @@ class Proxy:
 
     def drop_held(self) -> None:
         """Drop the buffered data of all connections, in each direction whose link is cut."""
-        for connection in self._each():
+        for connection in self._iter_connections():
             connection.drop_held()
 
-    def desert(self, gate: Gate) -> None:
+    def make_half_open(self, state: LinkState) -> None:
         """Make all connections half-open: reset one end of each, and do not tell the other.
 
-        The end that is reset is the one that receives through ``gate``.
+        The end that is reset is the one that receives through ``state``.
         """
-        for connection in self._each():
-            connection.desert(gate)
+        for connection in self._iter_connections():
+            connection.make_half_open(state)
 
-    def thin_out(self) -> None:
+    def enforce_connection_limit(self) -> None:
         """Break the newest connections that exceed the link's limit, ``connections_max``."""
         if self.forward.connections_max is not None:
             for connection in tuple(self._connections)[self.forward.connections_max :]:
                 self._break(connection)
 
-    def tell_calls_apart(self) -> None:
+    def reset_unparsed_connections(self) -> None:
         """Break connections that are forwarded as raw bytes, so that clients open new ones.
 
         Dropping or delaying a single RPC requires parsing the traffic, and parsing can start only
         at a connection's first byte.
         """
-        for connection in self._each():
+        for connection in self._iter_connections():
             if connection.relay is None:
                 self._break(connection)
 
-    def swallow_pending(self) -> None:
+    def drop_pending(self) -> None:
         """Read and drop the data that is waiting in the sockets, just before a cut is lifted.
 
         It would be delivered late otherwise, although it was sent during the cut.
@@ -106,17 +106,17 @@ class Proxy:
             return
         if self._listener is not None and (self.forward.cut or self.backward.cut):
             self._listener.accept()
-        for connection in self._each():
+        for connection in self._iter_connections():
             for pipe in (connection.forward, connection.backward):
-                if pipe.swallows:
+                if pipe.drops_data:
                     pipe.read_pending()
 
-    def mend(self) -> None:
+    def recover(self) -> None:
         """Clean up after a fault has ended: deliver delayed data, and reset damaged connections.
 
         A connection is *damaged* if bytes may be missing from its stream, so that it cannot go on.
         """
-        for connection in self._each():
+        for connection in self._iter_connections():
             if connection.damaged and not connection.must_be_silent:
                 self._break(connection)
             else:
@@ -125,7 +125,7 @@ class Proxy:
     def reset(self) -> int:
         """Reset all connections, and return how many there were. New ones are still accepted."""
         count = len(self._connections)
-        for connection in self._each():
+        for connection in self._iter_connections():
             self._break(connection)
         return count
 
@@ -136,16 +136,16 @@ class Proxy:
         self._closed = True
         if self._listener is not None:
             self._listener.close()
-        for connection in self._each():
+        for connection in self._iter_connections():
             connection.abort()
 
-    def _each(self) -> Iterator[Connection]:
+    def _iter_connections(self) -> Iterator[Connection]:
         # Iterate over a copy, because acting on a connection may close it or another one.
         yield from tuple(self._connections)
 
     def _break(self, connection: Connection) -> None:
         if connection.must_be_silent:
-            connection.mute()  # Now it is damaged, and so is reset when the silence ends.
+            connection.blackhole()  # Now it is damaged, and so is reset when the silence ends.
         else:
             self.forward.counts.connections_broken += 1
             connection.abort()
@@ -154,26 +154,26 @@ class Proxy:
         """Connect ``accepted`` to the target, or refuse it if ``connections_max`` is reached."""
         forward, backward = self.forward, self.backward
         forward.counts.connections_opened += 1
-        most = forward.connections_max
-        silent = forward.cut or backward.cut
-        is_refused = most is not None and len(self._connections) >= most
+        limit = forward.connections_max
+        is_cut = forward.cut or backward.cut
+        is_refused = limit is not None and len(self._connections) >= limit
         forward.counts.connections_refused += is_refused
-        if is_refused and not silent:
+        if is_refused and not is_cut:
             refuse(accepted)
             return
-        if silent:
-            (forward if forward.cut else backward).counts.connections_unheard += 1
-        relay: ConnectionRelay | LineRelay | None = None
-        if self._has_lines:
+        if is_cut:
+            (forward if forward.cut else backward).counts.connections_ignored += 1
+        relay: GrpcRelay | LineRelay | None = None
+        if self._is_line_based:
             relay = LineRelay(forward, backward)
-        elif forward.calls or backward.calls:
-            relay = ConnectionRelay(forward, backward)
+        elif forward.call_conditions or backward.call_conditions:
+            relay = GrpcRelay(forward, backward)
         connection = Connection(
             accepted, forward, backward, self._scratch, self._forget, relay=relay
         )
         self._connections[connection] = None
         if is_refused:
-            connection.mute()
+            connection.blackhole()
         connection.open(self._target)
 
     def _forget(self, connection: Connection) -> None:

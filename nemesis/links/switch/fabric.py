@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Condition, HalfOpen
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.switch.packet import IGMP, parse
 from hearsay.nemesis.links.switch.wire import Outbox, Wire
 
@@ -18,67 +18,67 @@ class Fabric:
     own link. Times are in seconds, from any origin.
     """
 
-    def __init__(self, addresses: Mapping[str, str], gates: Mapping[Link, Gate]) -> None:
+    def __init__(self, addresses: Mapping[str, str], states: Mapping[Link, LinkState]) -> None:
         """Join the ends that ``addresses`` maps to IPv4 addresses; each link must have a gate."""
         self.outbox: Outbox = []
-        self._wires = {link: Wire(gate, self.outbox) for link, gate in gates.items()}
+        self._wires = {link: Wire(state, self.outbox) for link, state in states.items()}
         self._routes: dict[str, dict[bytes, Wire]] = {end: {} for end in addresses}
         self._holding: dict[Wire, None] = {}
         for link, wire in self._wires.items():
-            wire.back = self._wires[Link(link.target, link.source)]
+            wire.reverse = self._wires[Link(link.target, link.source)]
             self._routes[link.source][bytes(map(int, addresses[link.target].split(".")))] = wire
 
-    def take(self, source: str, frame: bytes, now: float) -> None:
+    def on_frame(self, source: str, frame: bytes, now_s: float) -> None:
         """Switch a frame that the end ``source`` has just sent."""
         # IGMP is the kernel's, and would pass for traffic of the system that a fault has met.
         if (packet := parse(frame)) is None or packet.protocol == IGMP:
             return
         routes = self._routes[source]
         if (wire := routes.get(packet.destination)) is not None:
-            wire.take(packet, now)
-            self._watch(wire)
-        elif packet.is_for_all:
+            wire.on_packet(packet, now_s)
+            self._track_held(wire)
+        elif packet.is_multicast:
             for wire in routes.values():
-                wire.take(packet, now)
-                self._watch(wire)
+                wire.on_packet(packet, now_s)
+                self._track_held(wire)
 
     @property
-    def next_due(self) -> float | None:
+    def next_due_s(self) -> float | None:
         """Return when ``release`` will next have something to deliver, if anything is held."""
-        dues = [due for wire in self._holding if (due := wire.next_due) is not None]
-        return min(dues) if dues else None
+        due_times_s = [due_s for wire in self._holding if (due_s := wire.next_due_s) is not None]
+        return min(due_times_s) if due_times_s else None
 
-    def release(self, now: float) -> None:
+    def release(self, now_s: float) -> None:
         """Deliver the held packets that are due."""
         for wire in self._holding:
-            wire.release(now)
+            wire.release(now_s)
         self._holding = {wire: None for wire in self._holding if wire.held_bytes}
 
-    def begin(self, gates: Sequence[Gate], condition: Condition) -> None:
-        for gate in gates:
-            gate.impose(condition)
-        for wire in self._wires_of(gates):
-            if wire.gate.cut:
+    def begin(self, states: Sequence[LinkState], condition: Condition) -> None:
+        for state in states:
+            state.impose(condition)
+        for wire in self._wires_of(states):
+            if wire.link_state.cut:
                 wire.drop_held()
             if isinstance(condition, HalfOpen):
-                wire.desert()
-            wire.thin_out()
+                wire.make_half_open()
+            wire.enforce_connection_limit()
 
-    def end(self, gates: Sequence[Gate], condition: Condition, now: float) -> None:
-        for gate in gates:
-            gate.lift(condition)
-        for wire in self._wires_of(gates):
-            for direction in (wire, wire.back):  # A cut withholds the resets of both.
-                direction.mend(now)
-                self._watch(direction)
+    def end(self, states: Sequence[LinkState], condition: Condition, now_s: float) -> None:
+        for state in states:
+            state.lift(condition)
+        for wire in self._wires_of(states):
+            for direction in (wire, wire.reverse):  # A cut withholds the resets of both.
+                direction.recover(now_s)
+                self._track_held(direction)
 
-    def reset(self, gates: Sequence[Gate]) -> int:
-        """Break the connections that use any of ``gates``; return how many there were."""
-        return sum(wire.reset() + wire.back.reset() for wire in self._wires_of(gates))
+    def reset(self, states: Sequence[LinkState]) -> int:
+        """Break the connections that use any of ``states``; return how many there were."""
+        return sum(wire.reset() + wire.reverse.reset() for wire in self._wires_of(states))
 
-    def _wires_of(self, gates: Sequence[Gate]) -> list[Wire]:
-        return [self._wires[gate.link] for gate in gates]
+    def _wires_of(self, states: Sequence[LinkState]) -> list[Wire]:
+        return [self._wires[state.link] for state in states]
 
-    def _watch(self, wire: Wire) -> None:
+    def _track_held(self, wire: Wire) -> None:
         if wire.held_bytes:
             self._holding[wire] = None

@@ -23,17 +23,17 @@ from typing import Final
 
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.nemesis.links.switch.switch import Port, Switch, tap
+from hearsay.nemesis.links.switch.switch import Port, Switch, open_packet_socket
 from hearsay.system_under_test.hosts import netlink
 from hearsay.system_under_test.hosts.host import (
     HARNESS,
     Host,
     HostLoop,
-    on,
+    on_host,
     run_in_host_loop,
-    stay_on,
+    set_host,
 )
-from hearsay.system_under_test.hosts.isolation import is_isolated, isolated
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces, is_isolated
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes import linux
 
@@ -42,7 +42,7 @@ FIRST_PORT: Final = 7000
 """Ports that the system names without a number are counted from here."""
 
 _INTERFACE: Final = "eth0"
-_SETTINGS: Final = {
+_SYSCTLS: Final = {
     "ipv4/ip_forward": 0,  # A new namespace has the machine's value; packets would pass the switch.
     "ipv4/ip_unprivileged_port_start": 0,  # A default port may be a low one.
     "ipv4/tcp_rto_max_ms": 1000,  # Or TCP would back off during a cut.
@@ -51,8 +51,8 @@ _SETTINGS: Final = {
 """What is set under /proc/sys/net on each host, if the kernel has it."""
 
 
-class Hosts:
-    """A ``Network`` of hosts.  It can be made only inside ``isolated``, and only once."""
+class HostNetwork:
+    """A ``Network`` of hosts.  It can be made only inside ``call_in_namespaces``, and only once."""
 
     def __init__(
         self, nodes: Sequence[str], ports: Sequence[str] | Mapping[str, int], rng: random.Random
@@ -64,33 +64,35 @@ class Hosts:
         """
         assert is_isolated(), "the machine's own network must never be changed"
         assert isinstance(asyncio.get_running_loop(), HostLoop), "tasks would end up on any host"
-        self._ports = _numbers(ports)
+        self._ports = _port_numbers(ports)
         self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
         self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
         clients = Host(CLIENTS)
-        self._hosts = {name: clients.neighbour(name) for name in (HARNESS, *nodes)}
+        self._hosts = {name: clients.create_sibling(name) for name in (HARNESS, *nodes)}
         self._hosts[CLIENTS] = clients
-        stay_on(clients)
+        set_host(clients)
         for host in self._hosts.values():
-            with on(host):
-                _boot()
-        _publish(self._addresses)
-        self.links = Switch({end: self._connect(end) for end in (*nodes, CLIENTS)}, rng)
+            with on_host(host):
+                _configure_host()
+        _mount_etc_hosts(self._addresses)
+        self.links = Switch(
+            {endpoint: self._connect(endpoint) for endpoint in (*nodes, CLIENTS)}, rng
+        )
 
-    def _connect(self, end: str) -> Port:
-        host = self._hosts[end]
-        address = self._addresses[end]
-        cable = f"to-{end}"
-        with on(self._hosts[HARNESS]):
-            netlink.add_cable(cable, _INTERFACE, host.network)
-            netlink.bring_up(cable)
-            netlink.add_address(cable, self._addresses[HARNESS], SUBNET.max_prefixlen)
-            netlink.add_route(cable, address, SUBNET.max_prefixlen)
-            port = Port(address, tap(cable))
-        with on(host):
+    def _connect(self, endpoint: str) -> Port:
+        host = self._hosts[endpoint]
+        address = self._addresses[endpoint]
+        veth = f"to-{endpoint}"
+        with on_host(self._hosts[HARNESS]):
+            netlink.add_veth(veth, _INTERFACE, host.netns_fd)
+            netlink.bring_up(veth)
+            netlink.add_address(veth, self._addresses[HARNESS], SUBNET.max_prefixlen)
+            netlink.add_route(veth, address, SUBNET.max_prefixlen)
+            port = Port(address, open_packet_socket(veth))
+        with on_host(host):
             netlink.bring_up(_INTERFACE)
-            with on(self._hosts[HARNESS]):
-                netlink.await_carrier(cable)
+            with on_host(self._hosts[HARNESS]):
+                netlink.await_carrier(veth)
             netlink.add_address(_INTERFACE, address, SUBNET.prefixlen)
             netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
         return port
@@ -98,14 +100,14 @@ class Hosts:
     def host(self, name: str) -> Host:
         return self._hosts[name]
 
-    def listener(self, node: str, service: str) -> Address:
+    def listen_address(self, node: str, service: str) -> Address:
         return self._addresses[node], self._ports[service]
 
     def address(self, source: str | None, target: str, service: str) -> Address:
         del source
-        return self.listener(target, service)
+        return self.listen_address(target, service)
 
-    def plug_in(self, node: Node) -> None:
+    def attach(self, node: Node) -> None:
         del node
 
     def close(self) -> None:
@@ -113,16 +115,16 @@ class Hosts:
 
 
 @cache
-def why_no_hosts() -> str | None:
+def hosts_unsupported_reason() -> str | None:
     """Try to make hosts; return why this machine does not allow it, with the remedies."""
     if sys.platform != "linux":
         return "hosts need Linux"
 
     async def attempt() -> None:
-        Hosts(["n0"], (), random.Random(0)).close()
+        HostNetwork(["n0"], (), random.Random(0)).close()
 
     try:
-        isolated(lambda _: run_in_host_loop(attempt()))
+        call_in_namespaces(lambda _: run_in_host_loop(attempt()))
     except OSError as error:
         return (
             f"this machine does not let Hearsay make network namespaces ({error}); use --network"
@@ -133,29 +135,29 @@ def why_no_hosts() -> str | None:
     return None
 
 
-def _numbers(ports: Sequence[str] | Mapping[str, int]) -> Mapping[str, int]:
+def _port_numbers(ports: Sequence[str] | Mapping[str, int]) -> Mapping[str, int]:
     if isinstance(ports, Mapping):
         return ports
     return dict(zip(ports, itertools.count(FIRST_PORT)))
 
 
-def _boot() -> None:
+def _configure_host() -> None:
     """Prepare the host on which this thread is."""
-    for name, value in _SETTINGS.items():
+    for name, value in _SYSCTLS.items():
         with suppress(FileNotFoundError), Path("/proc/sys/net", name).open("r+") as setting:
             setting.write(str(value))
     netlink.bring_up("lo")
 
 
-def _publish(addresses: Mapping[str, str]) -> None:
+def _mount_etc_hosts(addresses: Mapping[str, str]) -> None:
     """Let the names of the hosts resolve, and keep programs from asking the machine's helpers."""
     lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in addresses.items())]
     with tempfile.NamedTemporaryFile("w", prefix="hearsay-hosts-") as file:
         print(*lines, sep="\n", file=file, flush=True)
         os.fchmod(file.fileno(), 0o644)
-        linux.mount(file.name, "/etc/hosts", flags=linux.BIND)
+        linux.mount(file.name, "/etc/hosts", flags=linux.MS_BIND)
     with suppress(FileNotFoundError):  # This daemon would answer from the machine's /etc/hosts.
-        linux.mount(os.devnull, "/var/run/nscd/socket", flags=linux.BIND)
+        linux.mount(os.devnull, "/var/run/nscd/socket", flags=linux.MS_BIND)
     for name in ("http_proxy", "https_proxy", "all_proxy"):  # No proxy can be reached from here.
         os.environ.pop(name, None)
         os.environ.pop(name.upper(), None)

@@ -4,7 +4,7 @@ These laws hold:
 
 1. Nothing is delivered during a cut, not even what was delayed before it, and nothing is answered.
 2. Only ``Lossy`` and ``SlowClose`` change the order of a connection's segments, or of datagrams.
-3. At most ``HELD_MAX`` bytes are held, or a second's worth on a throttled link, plus one packet.
+3. At most ``HELD_MAX_BYTES`` bytes are held, or a second's worth on a throttled link, plus one packet.
    Further packets are dropped, as by a router.
 4. TCP waits twice as long after each loss, so a connection would stay dead long after a cut. Its
    last lost segments are therefore delivered when the cut ends, as if they had been sent again.
@@ -19,8 +19,8 @@ import itertools
 from dataclasses import dataclass
 from typing import Final, TypeAlias, TypeVar
 
-from hearsay.nemesis.links.link_state import Gate
-from hearsay.nemesis.links.sampling import UNHARMED, fate_of_request
+from hearsay.nemesis.links.link_state import LinkState
+from hearsay.nemesis.links.sampling import DELIVER, sample_request_action
 from hearsay.nemesis.links.switch.packet import (
     ACK,
     FIN,
@@ -34,10 +34,10 @@ from hearsay.nemesis.links.switch.packet import (
     unreachable_for,
 )
 
-HELD_MAX: Final = 4 * 1024 * 1024
+HELD_MAX_BYTES: Final = 4 * 1024 * 1024
 STREAMS_MAX: Final = 16_384
 """A link remembers this many open connections, and as many broken ones; it forgets the oldest."""
-LOST_MAX: Final = 256
+LOST_SEGMENTS_MAX: Final = 256
 """A link keeps this many of the segments that a cut has dropped (law 4)."""
 
 Outbox: TypeAlias = list[tuple[str, bytes]]
@@ -51,21 +51,21 @@ _V = TypeVar("_V")
 class _Stream:
     """One direction of an open TCP connection, and the latest segment sent in it."""
 
-    is_callers: bool
+    is_initiator: bool
     last: Packet | None = None
     has_ended: bool = False
 
 
 class Wire:
-    """One link of the switch.  ``back`` must be set to the wire of the opposite link.
+    """One link of the switch.  ``reverse`` must be set to the wire of the opposite link.
 
     Times are in seconds, from any origin.
     """
 
-    back: Wire
+    reverse: Wire
 
-    def __init__(self, gate: Gate, outbox: Outbox) -> None:
-        self.gate = gate
+    def __init__(self, state: LinkState, outbox: Outbox) -> None:
+        self.link_state = state
         self.held_bytes = 0
         self._outbox = outbox
         self.streams: dict[Ports, _Stream] = {}
@@ -74,116 +74,120 @@ class Wire:
         self._lost: dict[tuple[Ports, bool], Packet] = {}
         self._held: list[tuple[float, int, Packet]] = []
         self._arrivals = itertools.count()
-        self._last_due: dict[Ports | None, float] = {}
+        self._last_due_s: dict[Ports | None, float] = {}
 
     @property
-    def next_due(self) -> float | None:
+    def next_due_s(self) -> float | None:
         """Return when ``release`` will next have something to deliver, if anything is held."""
         return self._held[0][0] if self._held else None
 
-    def take(self, packet: Packet, now: float) -> None:
+    def on_packet(self, packet: Packet, now_s: float) -> None:
         """Deliver, hold, drop or answer a packet that the link's source has just sent."""
-        self.gate.counts.packets_sent += 1
-        if packet.length or packet.protocol == UDP:  # A kernel sends the rest even if nothing runs.
-            self.gate.heard_at = now
-        self._pass(packet, now)
+        self.link_state.counts.packets_sent += 1
+        if (
+            packet.payload_bytes or packet.protocol == UDP
+        ):  # A kernel sends the rest even if nothing runs.
+            self.link_state.last_sent_s = now_s
+        self._filter(packet, now_s)
 
-    def release(self, until: float) -> None:
-        """Deliver the held packets that are due at the time ``until``."""
-        while self._held and self._held[0][0] <= until:
-            due, _, packet = heapq.heappop(self._held)
-            self.held_bytes -= packet.size
-            if self._last_due.get(packet.ports, due) <= due:
-                self._last_due.pop(packet.ports, None)
-            self._outbox.append((self.gate.link.target, packet.frame))
+    def release(self, until_s: float) -> None:
+        """Deliver the held packets that are due at the time ``until_s``."""
+        while self._held and self._held[0][0] <= until_s:
+            due_s, _, packet = heapq.heappop(self._held)
+            self.held_bytes -= packet.size_bytes
+            if self._last_due_s.get(packet.ports, due_s) <= due_s:
+                self._last_due_s.pop(packet.ports, None)
+            self._outbox.append((self.link_state.link.target, packet.frame))
 
     def drop_held(self) -> None:
         """Drop the held packets, because the link was cut."""
         for _, _, packet in sorted(self._held):
             self._drop(packet)
         self._held.clear()
-        self._last_due.clear()
+        self._last_due_s.clear()
         self.held_bytes = 0
 
-    def mend(self, now: float) -> None:
+    def recover(self, now_s: float) -> None:
         """Clean up after a condition has ended, as far as the remaining ones allow."""
-        if self.gate.cut:
+        if self.link_state.cut:
             return
-        if not self.gate.may_hold:
+        if not self.link_state.may_delay:
             self.release(float("inf"))
         lost = self._lost
         self._lost = {}
         for packet in lost.values():
-            self._pass(packet, now)
+            self._filter(packet, now_s)
 
-    def thin_out(self) -> None:
+    def enforce_connection_limit(self) -> None:
         """Break the newest connections that exceed the link's limit, ``connections_max``."""
-        if (most := self.gate.connections_max) is not None:
-            for ports in self._opened()[most:]:
+        if (limit := self.link_state.connections_max) is not None:
+            for ports in self._outgoing_connections()[limit:]:
                 self._break(ports)
 
     def reset(self) -> int:
         """Break the connections that the link's source has opened; return how many there were."""
-        opened = self._opened()
+        opened = self._outgoing_connections()
         for ports in opened:
             self._break(ports)
         return len(opened)
 
-    def desert(self) -> None:
+    def make_half_open(self) -> None:
         """Make all connections half-open: reset them at the target, and do not tell the source."""
         for ports in tuple(self.streams):
-            self.gate.counts.connections_deserted += 1
-            self.back.abort(ports[::-1])
-            _remember(self.broken, ports, True, STREAMS_MAX)
+            self.link_state.counts.connections_half_open += 1
+            self.reverse.abort(ports[::-1])
+            _lru_put(self.broken, ports, True, STREAMS_MAX)
             if (last := self.streams.pop(ports).last) is not None:
-                self._keep(last)  # To be answered with a reset when the condition ends.
+                self._save_for_retransmit(
+                    last
+                )  # To be answered with a reset when the condition ends.
 
-    def _pass(self, packet: Packet, now: float) -> None:
-        gate = self.gate
-        if gate.cut:
+    def _filter(self, packet: Packet, now_s: float) -> None:
+        state = self.link_state
+        if state.cut:
             self._drop(packet)
         elif packet.ports is not None:
-            if self._follow(packet, packet.ports):
-                self._forward(packet, now)
-        elif packet.protocol == UDP and gate.connections_max == 0:
+            if self._track_connection(packet, packet.ports):
+                self._forward(packet, now_s)
+        elif packet.protocol == UDP and state.connections_max == 0:
             self._refuse(packet)
         else:
-            self._forward(packet, now)
+            self._forward(packet, now_s)
 
     def _drop(self, packet: Packet) -> None:
-        self.gate.counts.packets_dropped += 1
-        self._keep(packet)
+        self.link_state.counts.packets_dropped += 1
+        self._save_for_retransmit(packet)
 
-    def _keep(self, packet: Packet) -> None:
+    def _save_for_retransmit(self, packet: Packet) -> None:
         if packet.ports is not None:
             # Both are needed: the data that the source repeats, and its latest acknowledgement.
-            is_repeated = bool(packet.length or packet.flags & (SYN | FIN))
-            _remember(self._lost, (packet.ports, is_repeated), packet, LOST_MAX)
+            is_retransmitted = bool(packet.payload_bytes or packet.flags & (SYN | FIN))
+            _lru_put(self._lost, (packet.ports, is_retransmitted), packet, LOST_SEGMENTS_MAX)
 
     def _refuse(self, datagram: Packet) -> None:
         if not datagram.is_later_fragment:
-            self.gate.counts.datagrams_refused += 1
-            if not datagram.is_for_all:
+            self.link_state.counts.datagrams_refused += 1
+            if not datagram.is_multicast:
                 self._answer(unreachable_for(datagram))
 
     def _answer(self, frame: bytes) -> None:
-        if not self.back.gate.cut:
-            self._outbox.append((self.gate.link.source, frame))
+        if not self.reverse.link_state.cut:
+            self._outbox.append((self.link_state.link.source, frame))
 
     # --- connections -----------------------------------------------------------------
 
-    def _follow(self, segment: Packet, ports: Ports) -> bool:
+    def _track_connection(self, segment: Packet, ports: Ports) -> bool:
         """Note what ``segment`` does to its connection; return whether it may go on."""
         if segment.flags & (SYN | ACK) == SYN and not self._open(segment, ports):
             return False
         if (stream := self.streams.get(ports)) is not None:
             stream.last = segment
             if segment.flags & (FIN | RST):
-                self._close(stream, ports, at_once=bool(segment.flags & RST))
+                self._close(stream, ports, is_reset=bool(segment.flags & RST))
             return True
         if ports not in self.broken:
             return True
-        if self._must_be_silent or (self.broken[ports] and self.gate.half_open):
+        if self._must_be_silent or (self.broken[ports] and self.link_state.half_open):
             self._drop(segment)
         elif not segment.flags & RST:
             self._answer(reset_for(segment))
@@ -191,99 +195,105 @@ class Wire:
 
     def _open(self, segment: Packet, ports: Ports) -> bool:
         self._forget(ports)
-        most = self.gate.connections_max
-        if most is not None and len(self._opened()) >= most:
-            self.gate.counts.connections_refused += 1
+        limit = self.link_state.connections_max
+        if limit is not None and len(self._outgoing_connections()) >= limit:
+            self.link_state.counts.connections_refused += 1
             self._answer(reset_for(segment))
             return False
-        self.gate.counts.connections_opened += 1
-        _remember(self.streams, ports, _Stream(is_callers=True), STREAMS_MAX)
-        _remember(self.back.streams, ports[::-1], _Stream(is_callers=False), STREAMS_MAX)
+        self.link_state.counts.connections_opened += 1
+        _lru_put(self.streams, ports, _Stream(is_initiator=True), STREAMS_MAX)
+        _lru_put(self.reverse.streams, ports[::-1], _Stream(is_initiator=False), STREAMS_MAX)
         return True
 
-    def _close(self, stream: _Stream, ports: Ports, *, at_once: bool) -> None:
-        if self.gate.slow_close_s and not stream.has_ended:
-            self.gate.counts.ends_delayed += 1
+    def _close(self, stream: _Stream, ports: Ports, *, is_reset: bool) -> None:
+        if self.link_state.slow_close_s and not stream.has_ended:
+            self.link_state.counts.closes_delayed += 1
         stream.has_ended = True
-        other = self.back.streams.get(ports[::-1])
-        if at_once or other is None or other.has_ended:
+        other = self.reverse.streams.get(ports[::-1])
+        if is_reset or other is None or other.has_ended:
             self._forget(ports)
 
     def _forget(self, ports: Ports) -> None:
-        for wire, key in ((self, ports), (self.back, ports[::-1])):
+        for wire, key in ((self, ports), (self.reverse, ports[::-1])):
             wire.streams.pop(key, None)
             wire.broken.pop(key, None)
 
-    def _opened(self) -> list[Ports]:
-        return [ports for ports, stream in self.streams.items() if stream.is_callers]
+    def _outgoing_connections(self) -> list[Ports]:
+        return [ports for ports, stream in self.streams.items() if stream.is_initiator]
 
     @property
     def _must_be_silent(self) -> bool:
-        return self.gate.cut or self.back.gate.cut
+        return self.link_state.cut or self.reverse.link_state.cut
 
     def _break(self, ports: Ports) -> None:
-        self.gate.counts.connections_broken += 1
+        self.link_state.counts.connections_broken += 1
         self.abort(ports)
-        self.back.abort(ports[::-1])
+        self.reverse.abort(ports[::-1])
 
     def abort(self, ports: Ports) -> None:
         """Reset a connection at the link's source."""
-        _remember(self.broken, ports, False, STREAMS_MAX)
+        _lru_put(self.broken, ports, False, STREAMS_MAX)
         stream = self.streams.pop(ports, None)
         if stream is None or stream.last is None:
             return
         if self._must_be_silent:
-            self._keep(stream.last)  # To be answered with a reset when the cut ends.
+            self._save_for_retransmit(stream.last)  # To be answered with a reset when the cut ends.
         else:
-            self._outbox.append((self.gate.link.source, reset_for(stream.last)))
+            self._outbox.append((self.link_state.link.source, reset_for(stream.last)))
 
     # --- delays and losses -----------------------------------------------------------
 
-    def _forward(self, packet: Packet, now: float) -> None:
-        gate = self.gate
-        if not gate.may_hold:
-            self._outbox.append((gate.link.target, packet.frame))
+    def _forward(self, packet: Packet, now_s: float) -> None:
+        state = self.link_state
+        if not state.may_delay:
+            self._outbox.append((state.link.target, packet.frame))
             return
         # One frame of 64 KiB would block a narrow link for long, and a late FIN its own data.
-        is_long = gate.bytes_per_s and packet.length > gate.piece_max
-        is_last = gate.slow_close_s and packet.length and packet.flags & FIN
-        ends = gate.pieces(packet.length)
-        if packet.ports is not None and ends[-1] < packet.length:
+        is_long = state.bytes_per_s and packet.payload_bytes > state.chunk_max_bytes
+        is_last = state.slow_close_s and packet.payload_bytes and packet.flags & FIN
+        ends = state.chunk_ends(packet.payload_bytes)
+        if packet.ports is not None and ends[-1] < packet.payload_bytes:
             for piece in split(packet._replace(flags=packet.flags | FIN), ends):
-                self._hold(piece, now)
+                self._hold(piece, now_s)
             self.abort(packet.ports)
-            self.back.streams.pop(packet.ports[::-1], None)
-            _remember(self.back.broken, packet.ports[::-1], False, STREAMS_MAX)
+            self.reverse.streams.pop(packet.ports[::-1], None)
+            _lru_put(self.reverse.broken, packet.ports[::-1], False, STREAMS_MAX)
         elif len(ends) > 1:
             for number, piece in enumerate(split(packet, ends)):
-                self._hold(piece, now, min(number, len(ends)) * gate.split_s)
+                self._hold(piece, now_s, min(number, len(ends)) * state.split_s)
         else:
             for piece in split(packet) if is_long or is_last else (packet,):
-                self._hold(piece, now)
-        self.release(now)
+                self._hold(piece, now_s)
+        self.release(now_s)
 
-    def _hold(self, packet: Packet, now: float, later_s: float = 0.0) -> None:
-        gate = self.gate
-        fate = fate_of_request(gate.calls, "", gate.draw) if gate.calls else UNHARMED
-        if fate.lost or self.held_bytes >= (gate.buffer_max if gate.bytes_per_s else HELD_MAX):
-            gate.counts.packets_dropped += 1
+    def _hold(self, packet: Packet, now_s: float, extra_delay_s: float = 0.0) -> None:
+        state = self.link_state
+        action = (
+            sample_request_action(state.call_conditions, "", state.rand)
+            if state.call_conditions
+            else DELIVER
+        )
+        if action.lost or self.held_bytes >= (
+            state.buffer_max_bytes if state.bytes_per_s else HELD_MAX_BYTES
+        ):
+            state.counts.packets_dropped += 1
             return
-        due = now + later_s + gate.hold_s(packet.size, now)
-        due = max(due, self._last_due.get(packet.ports, now))
-        self._last_due[packet.ports] = due
-        due += fate.late_ns / 1e9
-        gate.counts.packets_delayed += due > now
-        gate.counts.packets_repeated += fate.copies - 1
+        due_s = now_s + extra_delay_s + state.delay_s(packet.size_bytes, now_s)
+        due_s = max(due_s, self._last_due_s.get(packet.ports, now_s))
+        self._last_due_s[packet.ports] = due_s
+        due_s += action.delay_ns / 1e9
+        state.counts.packets_delayed += due_s > now_s
+        state.counts.packets_repeated += action.copies - 1
         if packet.flags & (FIN | RST):
-            due += gate.slow_close_s
-        for _ in range(fate.copies):
-            heapq.heappush(self._held, (due, next(self._arrivals), packet))
-            self.held_bytes += packet.size
+            due_s += state.slow_close_s
+        for _ in range(action.copies):
+            heapq.heappush(self._held, (due_s, next(self._arrivals), packet))
+            self.held_bytes += packet.size_bytes
 
 
-def _remember(table: dict[_K, _V], key: _K, value: _V, most: int) -> None:
+def _lru_put(table: dict[_K, _V], key: _K, value: _V, limit: int) -> None:
     """Make ``key`` the newest entry of ``table``, and forget the oldest if there are too many."""
     table.pop(key, None)
     table[key] = value
-    if len(table) > most:
+    if len(table) > limit:
         del table[next(iter(table))]

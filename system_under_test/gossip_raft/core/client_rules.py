@@ -30,19 +30,19 @@ class ClientRules:
 
     # --- flow control ----------------------------------------------------------
 
-    def has_room(self, held: int, held_max: int) -> bool:
+    def has_capacity(self, used: int, limit: int) -> bool:
         """Return whether a queue may take one more element; no queue grows without bound."""
-        return held < held_max
+        return used < limit
 
-    def has_room_for_bytes(self, held: int, more: int, held_max: int) -> bool:
-        """Return whether a queue that holds ``held`` bytes may take ``more`` bytes.
+    def has_capacity_for(self, used: int, needed: int, limit: int) -> bool:
+        """Return whether a queue that holds ``used`` bytes may take ``needed`` bytes.
 
         An empty queue takes a request of any size.
         """
-        return held == 0 or held + more <= held_max
+        return used == 0 or used + needed <= limit
 
-    def is_too_large(self, size: int, size_max: int) -> bool:
-        return size > size_max
+    def is_too_large(self, size_bytes: int, bytes_max: int) -> bool:
+        return size_bytes > bytes_max
 
     def has_expired(self, expires_in: Nanos | None) -> bool:
         """Return whether a request's deadline has passed, so that the node must not start it."""
@@ -50,22 +50,22 @@ class ClientRules:
 
     # --- clients ---------------------------------------------------------------
 
-    def is_repeat(self, sequence: int, newest: int) -> bool:
+    def is_duplicate(self, sequence: int, last_sequence: int) -> bool:
         """Return whether the request numbered ``sequence`` is a repeat.
 
-        ``newest`` is the highest sequence number seen from the same client. Each client numbers its
+        ``last_sequence`` is the highest sequence number seen from the same client. Each client numbers its
         requests in increasing order (Ongaro 2014, 6.3).
         """
-        return sequence <= newest
+        return sequence <= last_sequence
 
-    def awaited(self, position: Position) -> Position:
+    def waiter_key(self, position: Position) -> Position:
         """Return the key for finding the client that waits for an entry: its term and index.
 
         The index alone would also match another leader's entry.
         """
         return position
 
-    def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
+    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
         """Return the answer to a client whose entry was not committed when our leadership ended.
 
         The answer is "outcome unknown" (``Lost``), because a later leader may still commit the
@@ -78,29 +78,29 @@ class ClientRules:
         """Return the leader to name to a client that asked the wrong node, if we know one."""
         return leader
 
-    def forwarded(self, put: PutEntries) -> PutEntries:
+    def request_to_forward(self, put: PutEntries) -> PutEntries:
         """Return the write to forward to the leader: unchanged, so that retries are recognized."""
         return put
 
-    def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
+    def entry_to_apply(self, entry: Entry, now: Nanos, *, is_stopping: bool) -> Entry:
         """Return ``entry`` unchanged; mutants override this to alter an entry as it is applied.
 
         Only the log may influence a state machine (Schneider 1990). So only mutants use ``now`` and
-        ``stops`` (the node is about to stop).
+        ``is_stopping`` (the node is about to stop).
         """
-        del now, stops
+        del now, is_stopping
         return entry
 
-    def observed_in_txn(self, value: Value, reads_before: int, *, writes: bool) -> Value:
+    def txn_read_value(self, value: Value, reads_before: int, *, has_writes: bool) -> Value:
         """Return ``value`` unchanged; mutants override this to falsify a read in a transaction.
 
-        ``reads_before`` counts the transaction's earlier reads; ``writes`` says whether it also
+        ``reads_before`` counts the transaction's earlier reads; ``has_writes`` says whether it also
         writes. Only mutants use them.
         """
-        del reads_before, writes
+        del reads_before, has_writes
         return value
 
-    def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
+    def writes_kept_on_abort(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
         """Return the writes to keep when a transaction is refused halfway.
 
         Atomicity demands that there are none; only mutants keep some.
@@ -108,7 +108,7 @@ class ClientRules:
         del changes
         return {}
 
-    def reads_applied_state(self, consistency: Consistency) -> bool:
+    def is_local_read(self, consistency: Consistency) -> bool:
         """Return whether a read of this consistency level is answered from local state alone.
 
         Followers answer such reads too, without asking any other node (PROTOCOL rule 9).
@@ -122,24 +122,24 @@ class ClientRules:
         """
         return consistency is Consistency.LEASE
 
-    def lease_is_judged_at(self, now: Nanos, ticked: Nanos) -> Nanos:
+    def lease_check_time(self, now: Nanos, last_tick_at: Nanos) -> Nanos:
         """Return the time against which a lease's expiry is checked.
 
-        That is ``now``, not the time of the last tick (``ticked``), which may be long past.
+        That is ``now``, not the time of the last tick (``last_tick_at``), which may be long past.
         """
-        del ticked
+        del last_tick_at
         return now
 
-    def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
+    def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:
         """Return how long the leader's lease lasts, in nanoseconds.
 
-        ``promise`` is the time for which followers refuse to elect another leader. The lease must
+        ``follower_lease`` is the time for which followers refuse to elect another leader. The lease must
         expire first, even if their clocks are faster by the maximum drift: lease * (1 + drift) <
         promise (Ongaro 2014, 6.4.1).
         """
-        return Nanos(promise * (PPM - clock_drift_max_ppm) // PPM)
+        return Nanos(follower_lease * (PPM - clock_drift_max_ppm) // PPM)
 
-    def knows_commit_point(self, commit: Position, term: Term) -> bool:
+    def has_committed_in_term(self, commit: Position, term: Term) -> bool:
         """Return whether a leader knows what is committed.
 
         A new leader must first commit an entry of its own term (Ongaro 2014, 6.4).
@@ -155,7 +155,7 @@ class ClientRules:
         del applied
         return commit
 
-    def reads_end_with_leadership(self) -> bool:
+    def drops_reads_on_step_down(self) -> bool:
         """Return ``True``: a leader that steps down gives up its waiting reads.
 
         Their read index may be older than the writes that the next leader acknowledges. This method

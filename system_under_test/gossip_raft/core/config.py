@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import Nanos, NodeId
 
 ELECTION_TIMEOUT_MIN: Final = Nanos(1_000_000_000)
@@ -23,11 +23,11 @@ OPERATIONS_MAX: Final = 10_000
 A node spends about 50 microseconds on each operation and handles no messages meanwhile. A request
 ten times as large would block the leader long enough to cause an election.
 """
-OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
+OPERATIONS_IN_FLIGHT_MAX: Final = 2 * OPERATIONS_MAX
 """The most operations that may be uncommitted at once: enough for two requests of maximum size."""
 
 
-class Heartbeats(Enum):
+class HeartbeatMode(Enum):
     """The pattern of heartbeats between nodes.
 
     ``GOSSIP``: every node sends what it knows to ``fanout`` others. ``PLAIN``: the leader sends to
@@ -39,7 +39,7 @@ class Heartbeats(Enum):
     PLAIN = "plain"
 
 
-class Shape(Enum):
+class ReplicationShape(Enum):
     """The sources that nodes may pull from: any node (``CHAINED``), or the leader (``STAR``)."""
 
     CHAINED = "chained"
@@ -73,9 +73,9 @@ class NodeConfig:
             without news of it, direct or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
             as unreachable; with 0, suspicion is enough.
-        heartbeats: See ``Heartbeats``. Plain heartbeats require ``Shape.STAR``, because they would
+        heartbeats: See ``HeartbeatMode``. Plain heartbeats require ``ReplicationShape.STAR``, because they would
             not relay the log positions of chained followers to the leader.
-        shape: See ``Shape``.
+        shape: See ``ReplicationShape``.
         children_max: The most nodes that should pull from one node; ``None`` means no limit.
         depth_max: The most hops between a node and the leader in a chain; ``None`` means no limit.
         writes_waiting_max: Limit on the writes that a leader has appended but not yet answered.
@@ -109,14 +109,14 @@ class NodeConfig:
     clock_drift_max_ppm: int = 10_000
     suspicion_intervals: int = 10
     indirect_probes: int = 3
-    heartbeats: Heartbeats = Heartbeats.GOSSIP
-    shape: Shape = Shape.CHAINED
+    heartbeats: HeartbeatMode = HeartbeatMode.GOSSIP
+    shape: ReplicationShape = ReplicationShape.CHAINED
     children_max: int | None = None
     depth_max: int | None = None
     writes_waiting_max: int = 10_000
     reads_waiting_max: int = 10_000
     uncommitted_bytes_max: int = 32 * 1024 * 1024
-    uncommitted_operations_max: int = OPERATIONS_UNDER_WAY_MAX
+    uncommitted_operations_max: int = OPERATIONS_IN_FLIGHT_MAX
     request_bytes_max: int = PAYLOAD_BYTES_MAX
     inbox_max: int = 10_000
     snapshot_entries_max: int = 10_000
@@ -126,9 +126,9 @@ class NodeConfig:
 
     def __post_init__(self) -> None:
         if not self.members:
-            raise WrongField("members", "must name at least one node")
+            raise BadField("members", "must name at least one node")
         if len(set(self.members)) != len(self.members):
-            raise WrongField("members", f"{self.members} names a node twice")
+            raise BadField("members", f"{self.members} names a node twice")
         for field in (
             "heartbeat_interval_ns",
             "fanout",
@@ -147,25 +147,25 @@ class NodeConfig:
             "snapshot_chunk_bytes",
         ):
             if getattr(self, field) <= 0:
-                raise WrongField(field, f"must be positive, but is {getattr(self, field)}")
+                raise BadField(field, f"must be positive, but is {getattr(self, field)}")
         for field in ("batch_bytes_max", "request_bytes_max"):
             if getattr(self, field) > PAYLOAD_BYTES_MAX:
-                raise WrongField(field, f"{getattr(self, field)} exceeds {PAYLOAD_BYTES_MAX}")
+                raise BadField(field, f"{getattr(self, field)} exceeds {PAYLOAD_BYTES_MAX}")
         for field in ("pull_wait_ns", "commit_news_delay_ns", "log_keep", "indirect_probes"):
             if getattr(self, field) < 0:
-                raise WrongField(field, f"must not be negative, but is {getattr(self, field)}")
+                raise BadField(field, f"must not be negative, but is {getattr(self, field)}")
         if not 0 <= self.clock_drift_max_ppm < 1_000_000:
-            raise WrongField(
+            raise BadField(
                 "clock_drift_max_ppm", f"{self.clock_drift_max_ppm} is not between 0 and 999999"
             )
         if self.election_timeout_min_ns < 2 * self.heartbeat_interval_ns:
-            raise WrongField(
+            raise BadField(
                 "election_timeout_min_ns",
                 f"{self.election_timeout_min_ns} is less than two"
                 f" heartbeat intervals of {self.heartbeat_interval_ns}",
             )
         if self.election_timeout_max_ns < self.election_timeout_min_ns:
-            raise WrongField(
+            raise BadField(
                 "election_timeout_max_ns",
                 f"{self.election_timeout_max_ns} is less than"
                 f" election_timeout_min_ns, {self.election_timeout_min_ns}",
@@ -174,25 +174,25 @@ class NodeConfig:
         self._check_topology()
 
     def _check_topology(self) -> None:
-        is_star = self.shape is Shape.STAR
-        if self.heartbeats is Heartbeats.PLAIN and not is_star:
-            raise WrongField("heartbeats", "'plain' works only with shape 'star'")
+        is_star = self.shape is ReplicationShape.STAR
+        if self.heartbeats is HeartbeatMode.PLAIN and not is_star:
+            raise BadField("heartbeats", "'plain' works only with shape 'star'")
         for field in ("children_max", "depth_max"):
             limit = getattr(self, field)
             if limit is not None and limit <= 0:
-                raise WrongField(field, f"must be positive, but is {limit}")
+                raise BadField(field, f"must be positive, but is {limit}")
             if limit is not None and is_star:
-                raise WrongField(field, f"cannot be set with shape 'star', but is set to {limit}")
+                raise BadField(field, f"cannot be set with shape 'star', but is set to {limit}")
         if self.children_max is None or self.depth_max is None:
             return
-        places = sum(self.children_max**depth for depth in range(1, self.depth_max + 1))
-        if places < len(self.members) - 1:
-            raise WrongField(
+        capacity = sum(self.children_max**depth for depth in range(1, self.depth_max + 1))
+        if capacity < len(self.members) - 1:
+            raise BadField(
                 "children_max",
                 f"{self.children_max} with depth_max {self.depth_max} allows only"
-                f" {places} nodes besides the leader, but there are {len(self.members) - 1}",
+                f" {capacity} nodes besides the leader, but there are {len(self.members) - 1}",
             )
 
     @property
-    def limits_chains(self) -> bool:
+    def has_chain_limits(self) -> bool:
         return self.children_max is not None or self.depth_max is not None

@@ -113,8 +113,8 @@ def membership(m: Membership) -> str:
     return ",".join((*m.voters, *(f"[{learner}]" for learner in m.learners)))
 
 
-def commands(of: tuple[LogCommand, ...]) -> str:
-    return " + ".join(map(command, of))
+def commands(items: tuple[LogCommand, ...]) -> str:
+    return " + ".join(map(command, items))
 
 
 def result(r: Result) -> str:
@@ -130,12 +130,12 @@ def result(r: Result) -> str:
 
 
 def entry(e: Entry) -> str:
-    what = "no-op" if e.session is None and not e.commands else commands(e.commands)
-    return f"{e.term}/{e.index} {what}"
+    content = "no-op" if e.session is None and not e.commands else commands(e.commands)
+    return f"{e.term}/{e.index} {content}"
 
 
-def entries(of: tuple[Entry, ...]) -> str:
-    return f"[{', '.join(map(entry, of))}]"
+def entries(items: tuple[Entry, ...]) -> str:
+    return f"[{', '.join(map(entry, items))}]"
 
 
 def body(b: Body) -> str:
@@ -156,8 +156,8 @@ def body(b: Body) -> str:
             return f"TransferLeadership to {target or 'anybody'}"
         case RequestVote(term=term, last=last, pre_vote=pre_vote, transfer=transfer):
             kind = "RequestPreVote" if pre_vote else "RequestVote"
-            why = ", asked by the leader" if transfer else ""
-            return f"{kind} for term {term}, last={position(last)}{why}"
+            reason = ", asked by the leader" if transfer else ""
+            return f"{kind} for term {term}, last={position(last)}{reason}"
         case Vote(term=term, granted=granted, pre_vote=pre_vote):
             kind = "PreVote" if pre_vote else "Vote"
             return f"{kind} {'granted' if granted else 'refused'} for term {term}"
@@ -169,9 +169,9 @@ def body(b: Body) -> str:
                 f" last={position(last)} commit={position(commit)}"
             )
         case PullMismatch(last=last, runs=runs, base=base):
-            above = f" base={position(base)}" if base.index else ""
+            base_text = f" base={position(base)}" if base.index else ""
             ends = " ".join(map(position, runs))
-            return f"PullMismatch last={position(last)} runs=[{ends}]{above}"
+            return f"PullMismatch last={position(last)} runs=[{ends}]{base_text}"
         case PullTooOld(last=last, snapshot=at):
             return f"PullTooOld last={position(last)} snapshot={position(at)}"
         case PullSnapshot(position=at, offset=offset):
@@ -180,9 +180,9 @@ def body(b: Body) -> str:
         case SnapshotChunk():
             end = b.offset + len(b.chunk)
             return f"SnapshotChunk {position(b.position)} bytes {b.offset} to {end} of {b.total}"
-        case PutEntries(session=session, commands=wanted, acknowledge_to=address):
+        case PutEntries(session=session, commands=requested, acknowledge_to=address):
             to = "" if address is None else f" acknowledge to {address}"
-            return f"PutEntries {session.client}#{session.sequence} {commands(wanted)}{to}"
+            return f"PutEntries {session.client}#{session.sequence} {commands(requested)}{to}"
         case ReadKeys(keys=keys, consistency=consistency):
             return f"ReadKeys {' '.join(keys)} ({consistency.value})"
         case ReadLog(first=first):
@@ -202,8 +202,8 @@ def _answer(
         case Values(index=index, consistency=consistency, values=values):
             return f"Values at {index} ({consistency.value}): {' '.join(map(value, values))}"
         case LogEntries(entries=listed, applied=applied, compacted=compacted):
-            gone = "" if compacted.commands == 0 else f" compacted={compacted.index}"
-            return f"LogEntries {entries(listed)} applied={applied}{gone}"
+            compacted_text = "" if compacted.commands == 0 else f" compacted={compacted.index}"
+            return f"LogEntries {entries(listed)} applied={applied}{compacted_text}"
         case NotLeader(leader=leader):
             return f"NotLeader, try {leader or '?'}"
         case Unavailable(reason=reason):

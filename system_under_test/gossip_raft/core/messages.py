@@ -382,16 +382,16 @@ PeerReply: TypeAlias = (
     | SnapshotChunk
     | TimeoutNowReply
 )
-Administration: TypeAlias = AddServer | RemoveServer | TransferLeadership
-ClientRequest: TypeAlias = PutEntries | ReadKeys | ReadLog | GetStatus | Administration
+AdminRequest: TypeAlias = AddServer | RemoveServer | TransferLeadership
+ClientRequest: TypeAlias = PutEntries | ReadKeys | ReadLog | GetStatus | AdminRequest
 ClientReply: TypeAlias = (
     Results | Values | LogEntries | NotLeader | Unavailable | Lost | Forwarded | Status
 )
 Body: TypeAlias = PeerRequest | PeerReply | ClientRequest | ClientReply | AckEntries
 
-BETWEEN_NODES: Final = frozenset(get_args(PeerRequest | PeerReply))
+PEER_MESSAGES: Final = frozenset(get_args(PeerRequest | PeerReply))
 PEER_REPLIES: Final = frozenset(get_args(PeerReply))
-FROM_CLIENTS: Final = frozenset(get_args(ClientRequest))
+CLIENT_REQUESTS: Final = frozenset(get_args(ClientRequest))
 """The types of clients' requests, as a set: a lookup in it is faster than ``isinstance``."""
 
 HEARTBEAT: Final = Heartbeat()

@@ -10,20 +10,20 @@ from hearsay.histories.cluster.trace import (
     UNSTAMPED,
     Applied,
     NodeEvent,
-    PositionTold,
-    VoteTold,
+    PositionSent,
+    VoteSent,
 )
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
-from hearsay.system_under_test.gossip_raft.core.leadership.changes import Changes
+from hearsay.system_under_test.gossip_raft.core.leadership.changes import MembershipChanges
 from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    BETWEEN_NODES,
-    FROM_CLIENTS,
+    CLIENT_REQUESTS,
     HEARTBEAT_REPLY,
+    PEER_MESSAGES,
     AckEntries,
     AddServer,
     Body,
@@ -58,7 +58,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
-from hearsay.system_under_test.gossip_raft.core.replication.pull_server import Source
+from hearsay.system_under_test.gossip_raft.core.replication.pull_server import PullServer
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
 from hearsay.system_under_test.gossip_raft.core.replication.replication import Puller
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
@@ -83,7 +83,7 @@ class Node:
     """A consensus node. Input enters by ``step`` and ``tick``, output leaves by ``take_ready``.
 
     1. The output is a batch of effects, a ``Ready``. The host carries them all out, in order,
-       before giving the node more input. It calls ``persisted`` and ``apply`` where the effects say
+       before giving the node more input. It calls ``on_persisted`` and ``apply`` where the effects say
        so.
     2. The host keeps calling ``take_ready`` until it gets a ``Ready`` whose ``is_last`` is true.
     3. ``now`` never goes back.
@@ -106,18 +106,18 @@ class Node:
         self._gossip = Gossip(state)
         self._elections = Elections(state, self._gossip)
         self._quorum = Quorum(state, self._gossip)
-        self._puller = Puller(state, self._gossip, self._install)
-        self._source = Source(state)
+        self._puller = Puller(state, self._gossip, self._install_snapshot)
+        self._pull_server = PullServer(state)
         self._reads = Reads(state, self._machine, self._gossip)
         self._writes = Writes(state, self._machine)
         self._recovery = Recovery(state, self._gossip)
-        self._changes = Changes(state, self._gossip)
+        self._membership_changes = MembershipChanges(state, self._gossip)
         self._transfer = LeadershipTransfer(state, self._gossip, self._reads.lease)
         if state.snapshot is not None:
             self._machine.restore(state.snapshot.image)
-        self._handed_over = state.applied
-        self._log_seen: tuple[LogIndex, Position | None] = (LogIndex(0), None)
-        self._claimed: tuple[Term, Position] | None = None
+        self._applying_index = state.applied
+        self._last_snapshot_check: tuple[LogIndex, Position | None] = (LogIndex(0), None)
+        self._last_reported: tuple[Term, Position] | None = None
         """The (term, last log position) that we most recently reported to other nodes."""
 
     @property
@@ -131,8 +131,8 @@ class Node:
             commit=state.commit_point,
             applied=state.applied,
             source=self._puller.source,
-            records=self._gossip.known(),
-            suspected=self._gossip.suspicion.suspected,
+            records=self._gossip.member_records(),
+            suspected=self._gossip.failure_detector.suspected,
             reachable=self._gossip.reachable,
             membership=state.membership,
         )
@@ -153,7 +153,7 @@ class Node:
     @property
     def log(self) -> tuple[Entry, ...]:
         """Return the entries in memory, without the compacted ones, for tests and inspection."""
-        return self._state.log.after(self._state.log.base.index, len(self._state.log))
+        return self._state.log.entries_after(self._state.log.base.index, len(self._state.log))
 
     @property
     def snapshot(self) -> Snapshot | None:
@@ -170,7 +170,7 @@ class Node:
         """Return whether this node lost its disk and may not yet vote or count in quorums."""
         return self._state.recovering
 
-    def disk_full(self, full: bool) -> None:
+    def set_disk_full(self, full: bool) -> None:
         """Tell the node whether its disk is full.
 
         While it is, the node refuses writes and pulls no entries. It still persists essential
@@ -189,41 +189,43 @@ class Node:
         """
         self._state.now = now
         if message.source in self._gossip.peers:
-            self._hear(message)
-        elif type(message.body) not in FROM_CLIENTS:
-            if not self._heeds_stranger(message):
+            self._handle_envelope(message)
+        elif type(message.body) not in CLIENT_REQUESTS:
+            if not self._accepts_non_member(message):
                 return
-            self._hear(message)
+            self._handle_envelope(message)
         self._dispatch(message)
 
     def tick(self, now: Nanos) -> None:
         """Do what is due by ``now``. Call this at ``Ready.wake_at``; earlier calls are harmless."""
-        self._state.now = self._state.ticked = now
+        self._state.now = self._state.last_tick_at = now
         self._quorum.tick()
         self._elections.tick()
         self._transfer.tick()
         if now >= self._gossip.wake_at:
             self._reads.tick()
             self._writes.tick()
-            self._gossip.tick(self._quorum.to_be_asked())
+            self._gossip.tick(self._quorum.silent_voters())
 
-    def persisted(self) -> None:
+    def on_persisted(self) -> None:
         """Tell the node that the disk write from its last batch of effects is now durable."""
-        self._state.persisted()
-        self._elections.persisted()
-        self._quorum.count()
+        self._state.on_persisted()
+        self._elections.on_persisted()
+        self._quorum.maybe_commit()
 
-    def apply(self, entry: Entry, *, stops: bool = False) -> None:
+    def apply(self, entry: Entry, *, is_stopping: bool = False) -> None:
         """Execute a committed entry. The answers to clients are in the next ``Ready``.
 
-        ``stops`` is true if the node is shutting down and only finishing its pending work.
+        ``is_stopping`` is true if the node is shutting down and only finishing its pending work.
         """
         state = self._state
         assert entry.index == state.applied + 1 <= state.commit, f"applied out of order: {entry}"
-        answer = self._machine.apply(state.rules.entry_applied(entry, state.now, stops=stops))
+        answer = self._machine.apply(
+            state.rules.entry_to_apply(entry, state.now, is_stopping=is_stopping)
+        )
         digest = entry_digest(entry)
-        state.note_applied(entry, digest)
-        state.outbox.decided.append(
+        state.record_applied(entry, digest)
+        state.outbox.state_events.append(
             Applied(
                 UNSTAMPED,
                 index=entry.index,
@@ -232,64 +234,72 @@ class Node:
                 result_digest=results_digest(answer.results),
             )
         )
-        self._writes.applied(entry, answer)
-        self._changes.applied(entry)
+        self._writes.on_applied(entry, answer)
+        self._membership_changes.on_applied(entry)
 
     # --- output ----------------------------------------------------------------
 
     def take_ready(self) -> Ready:
         """Return the effects that the host must carry out now; falsy if there are none."""
         state, outbox = self._state, self._state.outbox
-        self._proceed()
+        self._advance()
         wake_at = min(
             self._gossip.wake_at,
-            self._quorum.wake_at if state.leads else self._elections.wake_at,
+            self._quorum.wake_at if state.is_leader else self._elections.wake_at,
             self._puller.wake_at,
-            self._source.wake_at,
+            self._pull_server.wake_at,
             self._transfer.wake_at,
         )
         persist = None
-        if state.is_unsaved and state.rules.saves_first(body for _, _, body in outbox.sends):
+        if state.is_unsaved and state.rules.persists_before_send(
+            body for _, _, body in outbox.sends
+        ):
             persist = state.take_persist()
-        if not (outbox.decided or outbox.sends or persist or state.commit > self._handed_over):
+        if not (
+            outbox.state_events or outbox.sends or persist or state.commit > self._applying_index
+        ):
             return Ready(wake_at)
-        decided = tuple(outbox.decided)
-        outbox.decided = []
+        state_events = tuple(outbox.state_events)
+        outbox.state_events = []
         sends = outbox.sends
         outbox.sends = []
-        sent_claims = outbox.sent_claims
-        outbox.sent_claims = []
-        messages = self._sealed(sends, sent_claims) if sends else ()
+        send_events = outbox.send_events
+        outbox.send_events = []
+        messages = self._build_messages(sends, send_events) if sends else ()
         committed: tuple[Entry, ...] = ()
-        if state.commit > self._handed_over:
-            committed = state.log.after(self._handed_over, state.commit - self._handed_over)
-            self._handed_over = state.commit
+        if state.commit > self._applying_index:
+            committed = state.log.entries_after(
+                self._applying_index, state.commit - self._applying_index
+            )
+            self._applying_index = state.commit
         persisted = None if persist is None else state.persisted_event()
-        return Ready(wake_at, decided, persist, persisted, tuple(sent_claims), messages, committed)
+        return Ready(
+            wake_at, state_events, persist, persisted, tuple(send_events), messages, committed
+        )
 
-    def _proceed(self) -> None:
+    def _advance(self) -> None:
         """Let every part of the node do the work that is due.
 
         Pulling comes last, because a pull must report the state that results from all other work.
         """
         state = self._state
-        applied, last = self._log_seen
+        applied, last = self._last_snapshot_check
         if state.applied != applied or state.log.last is not last:
-            self._log_seen = (state.applied, state.log.last)
+            self._last_snapshot_check = (state.applied, state.log.last)
             if self._snapshot_is_due():
                 state.take_snapshot(self._machine.image())
         if state.recovering:
-            self._recovery.proceed()
-        if state.leads:
+            self._recovery.maybe_finish()
+        if state.is_leader:
             if self._reads.waiting:
-                self._reads.proceed()
+                self._reads.advance()
             if state.membership.learners:
-                self._changes.proceed()
-        if self._transfer.handover is not None:
-            self._transfer.proceed()
-        if self._source.is_asked:
-            self._source.answer()
-        self._puller.request()
+                self._membership_changes.promote_learners()
+        if self._transfer.pending is not None:
+            self._transfer.advance()
+        if self._pull_server.has_pending:
+            self._pull_server.answer_due_pulls()
+        self._puller.maybe_send_requests()
 
     def _snapshot_is_due(self) -> bool:
         """Return whether enough entries were applied for a new snapshot (Ongaro 2014, 5.1.2)."""
@@ -301,7 +311,7 @@ class Node:
             or state.log.bytes_between(since, until) >= config.snapshot_bytes_max
         )
 
-    def _install(self, snapshot: Snapshot) -> None:
+    def _install_snapshot(self, snapshot: Snapshot) -> None:
         """Replace our state with a snapshot that was pulled.
 
         Raises:
@@ -309,88 +319,88 @@ class Node:
         """
         self._machine.restore(snapshot.image)
         self._state.install_snapshot(snapshot)
-        self._handed_over = snapshot.position.index
+        self._applying_index = snapshot.position.index
 
-    def _sealed(
-        self, sends: list[tuple[str, RequestId, Body]], sent_claims: list[NodeEvent]
+    def _build_messages(
+        self, sends: list[tuple[str, RequestId, Body]], send_events: list[NodeEvent]
     ) -> tuple[Message, ...]:
         """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
         If the messages tell peers of our vote or our new log position, add a trace event to the
-        list ``sent_claims``.
+        list ``send_events``.
         """
         state, peers = self._state, self._gossip.peers
-        own, term = state.id, state.term
-        has_departed = False
+        own_id, term = state.id, state.term
+        has_gossiped = False
         messages: list[Message] = []
-        for target, request, sent in sends:
-            body = sent
+        for target, request, queued in sends:
+            body = queued
             if type(body) is Vote and body.granted and not body.pre_vote:
                 if (term, state.vote) == (body.term, target):
-                    sent_claims.append(VoteTold(UNSTAMPED, term=term, candidate=NodeId(target)))
+                    send_events.append(VoteSent(UNSTAMPED, term=term, candidate=NodeId(target)))
                 else:
                     # The term or vote changed before this vote was durable, so it was never given.
                     body = Vote(term=body.term, granted=False, pre_vote=False)
-            if type(body) in BETWEEN_NODES or target in peers:
-                if not has_departed:
-                    has_departed = True
-                    self._gossip.depart(self._puller.source)
+            if type(body) in PEER_MESSAGES or target in peers:
+                if not has_gossiped:
+                    has_gossiped = True
+                    self._gossip.refresh_own_record(self._puller.source)
                 messages.append(self._gossip.envelope(NodeId(target), request, body))
             else:
-                messages.append(Message(own, target, request, term, (), body))
+                messages.append(Message(own_id, target, request, term, (), body))
         last = state.log.last
-        if has_departed and (term, last) != self._claimed:
-            self._claimed = (term, last)
-            sent_claims.insert(
-                0, PositionTold(UNSTAMPED, term=term, last_term=last.term, last_index=last.index)
+        if has_gossiped and (term, last) != self._last_reported:
+            self._last_reported = (term, last)
+            send_events.insert(
+                0, PositionSent(UNSTAMPED, term=term, last_term=last.term, last_index=last.index)
             )
         return tuple(messages)
 
     # --- peers -----------------------------------------------------------------
 
-    def _heeds_stranger(self, message: Message) -> bool:
+    def _accepts_non_member(self, message: Message) -> bool:
         state = self._state
-        seen = state.rules.highest_term_seen(message)
-        if not self._gossip.has_room_for(NodeId(message.source)):
+        seen_term = state.rules.highest_term_seen(message)
+        if not self._gossip.admit_non_member(NodeId(message.source)):
             return False
-        said = (record.last for record in message.gossip if record.node == message.source)
-        return state.rules.heeds_stranger(
-            seen,
+        sender_lasts = (record.last for record in message.gossip if record.node == message.source)
+        return state.rules.accepts_non_member(
+            seen_term,
             state.term,
-            next(said, ORIGIN),
+            next(sender_lasts, ORIGIN),
             state.log.last,
-            leader_is_recent=self._elections.leader_is_recent,
+            has_live_leader=self._elections.has_live_leader,
         )
 
-    def _hear(self, message: Message) -> None:
+    def _handle_envelope(self, message: Message) -> None:
         """Handle the term and the gossip in a peer's message, regardless of its body."""
         state, rules = self._state, self._state.rules
         # Adopt a higher term first, so that the rest is not handled in an outdated term (D8.4).
-        seen = rules.highest_term_seen(message)
-        if rules.adopts_term(message, seen, state.term):
-            steps_down = rules.steps_down(message, leads=state.leads)
-            state.enter_term(seen, Role.FOLLOWER if steps_down else state.role)
-        changed = self._gossip.hear(message)
-        if state.leads and message.source in self._gossip.peers:
-            self._quorum.hear(NodeId(message.source), hears=message.hears)
+        seen_term = rules.highest_term_seen(message)
+        if rules.adopts_term(message, seen_term, state.term):
+            steps_down = rules.steps_down(message, is_leader=state.is_leader)
+            state.enter_term(seen_term, Role.FOLLOWER if steps_down else state.role)
+        changed = self._gossip.on_message(message)
+        if state.is_leader and message.source in self._gossip.peers:
+            self._quorum.record_contact(NodeId(message.source), hears_us=message.hears)
         if state.recovering:
-            self._recovery.hear(message)
+            self._recovery.on_message(message)
         moved = False
         for old, new in changed:
             moved = moved or old is None or old.last != new.last or old.term != new.term
-            if state.leads:
+            if state.is_leader:
                 continue
-            self._elections.hear_of_leader(new)
+            self._elections.on_gossip_record(new)
             last = state.log.last
-            reached = min(new.commit.index, last.index)
-            if reached > state.committed_known and rules.advances_commit_from_gossip(
+            commit_index = min(new.commit.index, last.index)
+            if commit_index > state.known_commit and rules.advances_commit_from_gossip(
                 last, new.commit
             ):
-                state.learn_commit(reached, "gossip")
+                state.learn_commit(commit_index, "gossip")
         if moved:
-            self._quorum.count()
+            self._quorum.maybe_commit()
             if type(message.body) in (UpdatePosition, PullEntries):
-                self._puller.report()
+                self._puller.schedule_report()
 
     def _dispatch(self, message: Message) -> None:
         state, body = self._state, message.body
@@ -405,7 +415,7 @@ class Node:
             case PulledEntries():
                 self._puller.on_pulled_entries(message, body)
             case PullEntries():
-                self._source.on_pull(message, body)
+                self._pull_server.on_pull(message, body)
             case UpdatePosition():
                 state.outbox.answer(message.source, message.request, UpdatePositionReply())
             case PutEntries():
@@ -421,13 +431,13 @@ class Node:
             case PullTooOld():
                 self._puller.on_too_old(message, body)
             case PullSnapshot():
-                self._source.on_pull_snapshot(message, body)
+                self._pull_server.on_pull_snapshot(message, body)
             case SnapshotChunk():
                 self._puller.on_snapshot_chunk(message, body)
             case TimeoutNow():
                 self._elections.on_timeout_now(message, body)
             case AddServer() | RemoveServer():
-                self._changes.on_request(message, body)
+                self._membership_changes.on_request(message, body)
             case TransferLeadership():
                 self._transfer.on_request(message, body)
             case ReadLog():

@@ -50,7 +50,7 @@ class RawLog:
 
     def __init__(
         self,
-        window: Retention = RETENTION,
+        retention: Retention = RETENTION,
         entries: Iterable[Entry] = (),
         compacted: Compacted = NOTHING_COMPACTED,
     ) -> None:
@@ -58,7 +58,7 @@ class RawLog:
 
         ``compacted`` says how many older commands were already dropped.
         """
-        self._window = window
+        self._retention = retention
         self._entries = deque(entries)
         self._commands = sum(len(entry.commands) for entry in self._entries)
         self._bytes = sum(bytes_of_commands(entry.commands) for entry in self._entries)
@@ -76,12 +76,12 @@ class RawLog:
         self._entries.append(entry if raw == entry.commands else replace(entry, commands=raw))
         self._commands += len(raw)
         self._bytes += bytes_of_commands(raw)
-        while len(self._entries) > 1 and self._is_too_much:
+        while len(self._entries) > 1 and self._exceeds_retention:
             dropped = self._entries.popleft()
             self._commands -= len(dropped.commands)
             self._bytes -= bytes_of_commands(dropped.commands)
-            gone = self.compacted.commands + len(dropped.commands)
-            self.compacted = Compacted(dropped.index, gone)
+            dropped_count = self.compacted.commands + len(dropped.commands)
+            self.compacted = Compacted(dropped.index, dropped_count)
 
     def page(self, first: LogIndex, entries_max: int) -> tuple[Entry, ...]:
         """Return at most ``entries_max`` of the kept entries from ``first`` on."""
@@ -90,6 +90,6 @@ class RawLog:
         return tuple(islice(self._entries, start, min(start + entries_max, len(self._entries))))
 
     @property
-    def _is_too_much(self) -> bool:
-        window = self._window
-        return self._commands > window.commands_max or self._bytes > window.bytes_max
+    def _exceeds_retention(self) -> bool:
+        retention = self._retention
+        return self._commands > retention.commands_max or self._bytes > retention.bytes_max

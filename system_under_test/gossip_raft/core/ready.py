@@ -20,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 
 
-class Record(Struct, frozen=True):
+class RecordEvents(Struct, frozen=True):
     """An effect: write these trace events before going on."""
 
     events: tuple[NodeEvent, ...]
@@ -53,17 +53,17 @@ class Persist:
         return DurableState(self.hard, log + self.entries, snapshot, base)
 
 
-Effect: TypeAlias = Record | Persist | Message | Entry
+Effect: TypeAlias = RecordEvents | Persist | Message | Entry
 """An action for the host: record events, write to disk, send a message, or apply an entry."""
 
 
 class Ready(Struct, frozen=True):
     """A batch of effects that the host must carry out for a node, in this order:
 
-    1. The trace events in ``decided`` are recorded. They say what the node did in memory.
-    2. ``persist`` reaches stable storage, and the event ``persisted`` is recorded. Then the host
+    1. The trace events in ``state_events`` are recorded. They say what the node did in memory.
+    2. ``persist`` reaches stable storage, and the event ``persisted_event`` is recorded. Then the host
        calls ``node.persisted()``; only now may the node count itself towards a majority.
-    3. The trace events in ``sent_claims`` are recorded, then ``messages`` are sent. They come after
+    3. The trace events in ``send_events`` are recorded, then ``messages`` are sent. They come after
     the
        write because an answer promises durability (Ongaro 2014, section 3.8).
     4. ``committed`` is applied, in index order.
@@ -73,10 +73,10 @@ class Ready(Struct, frozen=True):
     """
 
     wake_at: Nanos
-    decided: tuple[NodeEvent, ...] = ()
+    state_events: tuple[NodeEvent, ...] = ()
     persist: Persist | None = None
-    persisted: Persisted | None = None
-    sent_claims: tuple[NodeEvent, ...] = ()
+    persisted_event: Persisted | None = None
+    send_events: tuple[NodeEvent, ...] = ()
     messages: tuple[Message, ...] = ()
     committed: tuple[Entry, ...] = ()
 
@@ -87,19 +87,19 @@ class Ready(Struct, frozen=True):
 
     def __bool__(self) -> bool:
         return bool(
-            self.decided or self.persist or self.sent_claims or self.messages or self.committed
+            self.state_events or self.persist or self.send_events or self.messages or self.committed
         )
 
     def effects(self) -> list[Effect]:
         """Return the effects as one list, in the order in which the host must carry them out."""
         effects: list[Effect] = []
-        if self.decided:
-            effects.append(Record(self.decided))
+        if self.state_events:
+            effects.append(RecordEvents(self.state_events))
         if self.persist is not None:
-            assert self.persisted is not None
-            effects += (self.persist, Record((self.persisted,)))
-        if self.sent_claims:
-            effects.append(Record(self.sent_claims))
+            assert self.persisted_event is not None
+            effects += (self.persist, RecordEvents((self.persisted_event,)))
+        if self.send_events:
+            effects.append(RecordEvents(self.send_events))
         effects += self.messages
         effects += self.committed
         return effects

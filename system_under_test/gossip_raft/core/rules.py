@@ -37,7 +37,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 
-GAIN_MIN: Final = Nanos(1_000_000)
+RTT_GAIN_MIN: Final = Nanos(1_000_000)
 """A node switches to a nearer sync source only if the round trip shrinks by at least this much."""
 
 
@@ -54,17 +54,17 @@ class Rules(ClientRules):
                 highest = record.term
         return highest
 
-    def adopts_term(self, message: Message, seen: Term, term: Term) -> bool:
-        """Return whether to adopt ``seen``, the highest term in ``message``; terms only grow
+    def adopts_term(self, message: Message, seen_term: Term, term: Term) -> bool:
+        """Return whether to adopt ``seen_term``, the highest term in ``message``; terms only grow
         (Raft 5.1)."""
         del message
-        return seen > term
+        return seen_term > term
 
-    def steps_down(self, message: Message, *, leads: bool) -> bool:
+    def steps_down(self, message: Message, *, is_leader: bool) -> bool:
         """Return whether a leader or candidate gives up its role on learning of a new term from
         ``message`` (PROTOCOL rule 3).
         """
-        del message, leads
+        del message, is_leader
         return True
 
     def quorum_size(self, members: int) -> int:
@@ -94,13 +94,13 @@ class Rules(ClientRules):
             and self.log_is_up_to_date(request.last, last)
         )
 
-    def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
+    def current_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
         """Return our vote in this term; we keep it even if another node was elected (Raft 5.2)."""
         del leader
         return vote
 
     def grants_pre_vote(
-        self, request: RequestVote, term: Term, last: Position, *, leader_is_recent: bool
+        self, request: RequestVote, term: Term, last: Position, *, has_live_leader: bool
     ) -> bool:
         """Return whether to grant a pre-vote (Ongaro 2014, 9.6 and 4.2.3).
 
@@ -108,11 +108,11 @@ class Rules(ClientRules):
         """
         return (
             request.term > term
-            and not leader_is_recent
+            and not has_live_leader
             and self.log_is_up_to_date(request.last, last)
         )
 
-    def promises(self, message: Message, term: Term) -> bool:
+    def grants_lease(self, message: Message, term: Term) -> bool:
         """Return whether receiving ``message`` obliges us not to elect another leader for a while.
 
         Only a heartbeat that comes directly from the leader of our term does; gossip relayed by
@@ -121,20 +121,20 @@ class Rules(ClientRules):
         if message.term == term:
             for record in message.gossip:
                 if record.node == message.source:
-                    return self.is_leader_evidence(record, term)
+                    return self.claims_leadership(record, term)
         return False
 
-    def may_have_promised(self, incarnation: Incarnation) -> bool:
+    def may_have_granted_lease(self, incarnation: Incarnation) -> bool:
         """Return whether this node has restarted, and so may have forgotten a lease it granted."""
         return incarnation > 1
 
-    def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
+    def is_in_lease(self, request: RequestVote, now: Nanos, lease_until: Nanos) -> bool:
         """Return whether our lease promise to the leader forbids us to vote now.
 
         The promise does not bind us in a transfer of leadership, since the leader has then given up
         its lease.
         """
-        return now < promised_until and not request.transfer
+        return now < lease_until and not request.transfer
 
     def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
         """Return whether to campaign again after a pre-vote round that was not won.
@@ -149,7 +149,7 @@ class Rules(ClientRules):
         """Return whether ``vote`` was granted in the election that is running (Raft 5.2)."""
         return vote.granted and vote.term == term
 
-    def is_of_election(self, request: RequestId, first: RequestId) -> bool:
+    def is_current_election(self, request: RequestId, first: RequestId) -> bool:
         """Return whether the request ID ``request`` belongs to the current election (Raft 5.2).
 
         ``first`` is the ID of that election's first vote request.
@@ -162,13 +162,13 @@ class Rules(ClientRules):
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
         """Draw a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
         # This equals ``rng.randint`` but is faster. It runs whenever we hear from the leader.
-        span = longest - shortest + 1
-        drawn = rng.getrandbits(span.bit_length())
-        while drawn >= span:
-            drawn = rng.getrandbits(span.bit_length())
-        return Nanos(shortest + drawn)
+        span_ns = longest - shortest + 1
+        jitter_ns = rng.getrandbits(span_ns.bit_length())
+        while jitter_ns >= span_ns:
+            jitter_ns = rng.getrandbits(span_ns.bit_length())
+        return Nanos(shortest + jitter_ns)
 
-    def minds_silence(self, term: Term) -> bool:
+    def campaigns_on_timeout(self, term: Term) -> bool:
         """Return whether to campaign when the leader was silent for a whole election timeout.
 
         A correct node always does (Raft 5.2); ``term`` is passed only for mutants.
@@ -176,14 +176,14 @@ class Rules(ClientRules):
         del term
         return True
 
-    def asks_before_campaign(self, *, transfer: bool) -> bool:
+    def needs_pre_vote(self, *, transfer: bool) -> bool:
         """Return whether to hold a pre-vote first.
 
         We always do, unless the leader itself asked us to campaign (Ongaro 2014, 9.6 and 3.10).
         """
         return not transfer
 
-    def saves_first(self, bodies: Iterable[Body]) -> bool:
+    def persists_before_send(self, bodies: Iterable[Body]) -> bool:
         """Return whether our term, vote and log must be on disk before these messages leave.
 
         They must, since any message may reveal them (PROTOCOL rule 1). Only mutants say no.
@@ -191,11 +191,11 @@ class Rules(ClientRules):
         del bodies
         return True
 
-    def vote_request_postpones(self, *, granted: bool) -> bool:
+    def vote_request_resets_timer(self, *, granted: bool) -> bool:
         """Return whether a vote request resets our election timer: only if granted (Raft 5.2)."""
         return granted
 
-    def keeps_leading(self, contacts: int, members: int) -> bool:
+    def has_active_quorum(self, contacts: int, members: int) -> bool:
         """Return whether the leader has contact with a majority (check quorum: Ongaro 2014, 6.2).
 
         ``contacts`` counts the nodes in contact within an election timeout, the leader included
@@ -212,7 +212,7 @@ class Rules(ClientRules):
         """
         return confirmations >= self.quorum_size(members)
 
-    def is_leader_evidence(self, record: GossipRecord, term: Term) -> bool:
+    def claims_leadership(self, record: GossipRecord, term: Term) -> bool:
         """Return whether a gossip record shows that its author leads ``term`` (PROTOCOL D8.3)."""
         return record.term == term and record.leader == record.node
 
@@ -220,26 +220,26 @@ class Rules(ClientRules):
         """Return whether our leader's latest gossip record says that it no longer leads."""
         return record.leader != record.node
 
-    def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
+    def is_active_peer(self, record: GossipRecord | None, term: Term, *, hears_us: bool) -> bool:
         """Return whether a peer's message counts as contact for the leader's quorum check.
 
-        It counts if the peer has recently heard from the leader (``hears``), is in the leader's
+        It counts if the peer has recently heard from the leader (``hears_us``), is in the leader's
         term according to its gossip record, and is not recovering from a lost disk.
         """
         return (
             record is not None
             and record.term == term
-            and hears
+            and hears_us
             and not self.is_out_of_quorums(record)
         )
 
-    def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
+    def needs_direct_heartbeat(self, silent_for: Nanos, election_timeout: Nanos) -> bool:
         """Return whether the leader must send an extra heartbeat to a silent voter.
 
         It must after half an election timeout without contact. Random gossip alone may skip a voter
         for a whole timeout, and the leader might then step down needlessly (PROTOCOL D6, D9).
         """
-        return 2 * silent >= election_timeout
+        return 2 * silent_for >= election_timeout
 
     # --- gossip ----------------------------------------------------------------
 
@@ -251,19 +251,19 @@ class Rules(ClientRules):
             return new
         return old
 
-    def retelling_is_news(self) -> bool:
+    def duplicate_proves_alive(self) -> bool:
         """Return whether getting the same gossip record again proves that its author is alive.
 
         It does not (PROTOCOL D8.3); only a mutant says yes. The node asks once, at startup.
         """
         return False
 
-    def suspects(self, silent: Nanos, patience: Nanos) -> bool:
-        """Return whether to suspect that a node is down; ``silent`` is the time without news.
+    def suspects(self, silent_for: Nanos, timeout: Nanos) -> bool:
+        """Return whether to suspect that a node is down; ``silent_for`` is the time without news.
 
         A live node keeps producing news, which reaches us directly or by gossip (PROTOCOL D9).
         """
-        return silent > patience
+        return silent_for > timeout
 
     def is_unreachable(self, waited: Nanos, request_timeout: Nanos) -> bool:
         """Return whether to consider a node unreachable, as our probes have long gone unanswered.
@@ -274,12 +274,12 @@ class Rules(ClientRules):
 
     # --- pulling ---------------------------------------------------------------
 
-    def chooses_sync_source(
+    def choose_sync_source(
         self,
         own_last: Position,
         leader: GossipRecord | None,
         candidates: Collection[GossipRecord],
-        distances: Mapping[NodeId, Nanos],
+        rtts: Mapping[NodeId, Nanos],
         lag_max: int,
     ) -> NodeId | None:
         """Return the node to pull from, or ``None`` (PROTOCOL D3).
@@ -292,7 +292,7 @@ class Rules(ClientRules):
             leader: The leader's record; ``None`` if it is unknown or out of reach.
             candidates: Records of the nodes within reach that do not pull from us, not even through
                 others.
-            distances: Round-trip times, as far as measured.
+            rtts: Round-trip times, as far as measured.
             lag_max: A candidate this many entries or more behind the longest log is not picked.
         """
         if leader is not None:
@@ -308,24 +308,24 @@ class Rules(ClientRules):
         ]
         children = {r.node: sum(c.source == r.node for c in candidates) for r in fresh}
 
-        def worth(record: GossipRecord) -> tuple[int, int, Position, NodeId]:
+        def score(record: GossipRecord) -> tuple[int, int, Position, NodeId]:
             # Round distances to powers of two, so that the number of children breaks near ties.
-            distance = distances.get(record.node, Nanos(0)).bit_length()
-            return -distance, -children[record.node], record.last, record.node
+            rtt_bucket = rtts.get(record.node, Nanos(0)).bit_length()
+            return -rtt_bucket, -children[record.node], record.last, record.node
 
-        return max(fresh, key=worth).node
+        return max(fresh, key=score).node
 
-    def is_much_nearer(self, distance: Nanos | None, current: Nanos | None) -> bool:
+    def is_much_nearer(self, rtt: Nanos | None, current_rtt: Nanos | None) -> bool:
         """Return whether another source is so much nearer that we should switch to it.
 
-        Its round-trip time (``distance``) must be under half the ``current`` one, and at least
-        ``GAIN_MIN`` shorter. Otherwise noise would make us switch all the time (PROTOCOL D3).
+        Its round-trip time (``rtt``) must be under half the ``current_rtt`` one, and at least
+        ``RTT_GAIN_MIN`` shorter. Otherwise noise would make us switch all the time (PROTOCOL D3).
         """
         return (
-            distance is not None
-            and current is not None
-            and 2 * distance < current
-            and current - distance >= GAIN_MIN
+            rtt is not None
+            and current_rtt is not None
+            and 2 * rtt < current_rtt
+            and current_rtt - rtt >= RTT_GAIN_MIN
         )
 
     def keeps_sync_source(self, own_last: Position, source: GossipRecord) -> bool:
@@ -335,15 +335,15 @@ class Rules(ClientRules):
         """
         return source.last >= own_last
 
-    def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
+    def pull_retry_timeout(self, estimate: Nanos | None, minimum: Nanos, maximum: Nanos) -> Nanos:
         """Return how long to wait before repeating a pull that should be answered immediately.
 
-        We wait for ``usual``, an upper estimate of the source's response time (RFC 6298), but at
-        least for ``least`` and at most for ``most``. Without an estimate, we wait for ``most``.
+        We wait for ``estimate``, an upper estimate of the source's response time (RFC 6298), but at
+        least for ``minimum`` and at most for ``maximum``. Without an estimate, we wait for ``maximum``.
         """
-        return most if usual is None else min(max(usual, least), most)
+        return maximum if estimate is None else min(max(estimate, minimum), maximum)
 
-    def has_room_for_child(self, others: int, children_max: int | None) -> bool:
+    def may_add_child(self, others: int, children_max: int | None) -> bool:
         """Return whether a node may serve one more puller; ``others`` is how many it has."""
         return children_max is None or others < children_max
 
@@ -351,9 +351,9 @@ class Rules(ClientRules):
         """Return whether a node may be ``depth`` hops from the leader in a chain (PROTOCOL D9)."""
         return depth_max is None or depth <= depth_max
 
-    def may_pull(self, *, follows: bool) -> bool:
+    def may_pull(self, *, is_follower: bool) -> bool:
         """Return whether this node may pull entries: only followers may (Raft 5.3)."""
-        return follows
+        return is_follower
 
     def may_pull_from(self, *, pulls_from_us: bool) -> bool:
         """Return whether this node may choose a certain other node as its sync source.
@@ -370,28 +370,30 @@ class Rules(ClientRules):
         """
         return timeout
 
-    def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
+    def ends_long_poll(
+        self, puller_last: Position, last: Position, puller_term: Term, term: Term
+    ) -> bool:
         """Return whether to answer a waiting pull now, because we have news for the puller.
 
-        ``asked`` is the puller's log end, and ``asker`` its term; ``last`` and ``term`` are ours.
+        ``puller_last`` is the puller's log end, and ``puller_term`` its term; ``last`` and ``term`` are ours.
         """
-        return last != asked or term != asker
+        return last != puller_last or term != puller_term
 
-    def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
+    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
         """Return whether the sync source holds the puller's last entry (PROTOCOL rule 4).
 
-        ``asked`` is that entry's position, and ``held`` the source's position at the same index, if
+        ``puller_last`` is that entry's position, and ``found`` the source's position at the same index, if
         any. ``matched`` says whether both logs ended with the same entry when the pull arrived. A
         correct node ignores it, because the source's log may have changed since.
         """
         del matched
-        return asked == held
+        return puller_last == found
 
     def batch_limits(self, entries_max: int, bytes_max: int) -> tuple[int, int]:
         """Return the limits on one answer to a pull, as (number of entries, bytes)."""
         return entries_max, bytes_max
 
-    def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    def entries_to_append(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
         """Return the pulled entries to append; only mutants alter them (Raft 5.3)."""
         return entries
 
@@ -465,15 +467,15 @@ class Rules(ClientRules):
         return applied
 
     def membership_in_snapshot(
-        self, there: Membership, before: Membership, initial: Membership
+        self, current: Membership, previous: Membership, initial: Membership
     ) -> Membership:
         """Choose which of three memberships to store in a snapshot (PROTOCOL rule 11).
 
         The right choice is always the first, which is in force at the snapshot's last entry. The
         other two are older; they are passed in so that mutants can choose wrongly.
         """
-        del before, initial
-        return there
+        del previous, initial
+        return current
 
     def answers_in_snapshot(
         self, answers: Mapping[ClientId, SessionAnswer]
@@ -492,13 +494,13 @@ class Rules(ClientRules):
         """
         return snapshot.index > commit
 
-    def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
+    def keeps_log(self, snapshot: Position, found: Position | None) -> bool:
         """Return whether to keep our log when a snapshot is installed.
 
-        We do only if our log contains the snapshot's last entry. ``held`` is the (term, index) of
+        We do only if our log contains the snapshot's last entry. ``found`` is the (term, index) of
         our entry at that index, or ``None`` if we have none (Raft, Figure 13).
         """
-        return held == snapshot
+        return found == snapshot
 
     def membership_after_snapshot(
         self, stored: Membership, own: Membership, *, is_committed: bool
@@ -518,13 +520,13 @@ class Rules(ClientRules):
         """
         return record.recovering
 
-    def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
+    def may_vote(self, term: Term, recovery_term: Term, *, recovering: bool) -> bool:
         """Return whether we may vote in ``term``.
 
         A node that lost its disk has forgotten its votes. So it does not vote while it recovers,
-        and later only in terms above ``abstains``, the term in which it recovered (PROTOCOL D8.6).
+        and later only in terms above ``recovery_term``, the term in which it recovered (PROTOCOL D8.6).
         """
-        return not recovering and term > abstains
+        return not recovering and term > recovery_term
 
     # --- membership ------------------------------------------------------------
 
@@ -537,7 +539,7 @@ class Rules(ClientRules):
         del committed
         return newest
 
-    def is_counted(self, node: NodeId, membership: Membership) -> bool:
+    def counts_toward_quorum(self, node: NodeId, membership: Membership) -> bool:
         """Return whether ``node`` counts towards quorums: only voters do (Ongaro 2014, 4.1)."""
         return node in membership.voters
 
@@ -549,40 +551,40 @@ class Rules(ClientRules):
         """
         return node in membership.voters
 
-    def heeds_stranger(
+    def accepts_non_member(
         self,
-        seen: Term,
+        seen_term: Term,
         term: Term,
-        said_last: Position,
+        sender_last: Position,
         own_last: Position,
         *,
-        leader_is_recent: bool,
+        has_live_leader: bool,
     ) -> bool:
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
         The sender may have been added by an entry that we lack, so we accept the message if its
-        highest term (``seen``) is not above ours (Ongaro 2014, 4.1). But a removed node must not
+        highest term (``seen_term``) is not above ours (Ongaro 2014, 4.1). But a removed node must not
         depose a live leader (4.2.3). So we accept a higher term only if there is no live leader,
-        and the sender's log end (``said_last``) is newer than ours (PROTOCOL D12).
+        and the sender's log end (``sender_last``) is newer than ours (PROTOCOL D12).
         """
-        return seen <= term or (not leader_is_recent and said_last > own_last)
+        return seen_term <= term or (not has_live_leader and sender_last > own_last)
 
-    def change_is_over(self, since: LogIndex, commit: LogIndex) -> bool:
-        """Return whether the latest membership change, at index ``since``, is committed.
+    def is_change_committed(self, change_index: LogIndex, commit: LogIndex) -> bool:
+        """Return whether the latest membership change, at index ``change_index``, is committed.
 
         There is only one change at a time (Ongaro 2014, 4.1).
         """
-        return since <= commit
+        return change_index <= commit
 
     def may_change_membership(self, commit: Position, term: Term) -> bool:
         """Return whether the leader has committed an entry of its own term (Ongaro 2015)."""
         return commit.term == term
 
-    def has_caught_up(self, took: Nanos, election_timeout: Nanos) -> bool:
+    def has_caught_up(self, elapsed: Nanos, election_timeout: Nanos) -> bool:
         """Return whether a learner's latest catch-up round was fast enough (Ongaro 2014, 4.2.1)."""
-        return took <= election_timeout
+        return elapsed <= election_timeout
 
-    def may_take_over(self, record: GossipRecord | None, last: Position, term: Term) -> bool:
+    def may_transfer_to(self, record: GossipRecord | None, last: Position, term: Term) -> bool:
         """Return whether leadership may be handed to the node that wrote ``record``.
 
         The node must be in the leader's term and hold the leader's whole log (Ongaro 2014, 3.10).

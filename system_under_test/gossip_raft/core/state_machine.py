@@ -53,24 +53,24 @@ INTEGER_MAX: Final = 2**63 - 1
 
 
 class StateMachine:
-    def __init__(self, rules: Rules, window: Retention = RETENTION) -> None:
+    def __init__(self, rules: Rules, retention: Retention = RETENTION) -> None:
         self._rules = rules
-        self._window = window
+        self._retention = retention
         self._values: dict[str, Value] = {}
         self._answers: dict[ClientId, SessionAnswer] = {}
-        self._raw = RawLog(window)
+        self._raw = RawLog(retention)
 
     def apply(self, entry: Entry) -> SessionAnswer:
         """Execute ``entry`` and return the answer. A retried request is not executed again."""
         session = entry.session
         if session is not None:
-            first = self._answers.get(session.client)
-            if first is not None and self._rules.is_repeat(session.sequence, first.sequence):
-                if first.sequence == session.sequence:
-                    return first
+            cached = self._answers.get(session.client)
+            if cached is not None and self._rules.is_duplicate(session.sequence, cached.sequence):
+                if cached.sequence == session.sequence:
+                    return cached
                 stale = Refused(
                     f"request {session.sequence} is outdated: {session.client} has already sent"
-                    f" request {first.sequence}"
+                    f" request {cached.sequence}"
                 )
                 return SessionAnswer(
                     session.sequence,
@@ -85,7 +85,7 @@ class StateMachine:
             self._answers[session.client] = answer
         return answer
 
-    def answer_of(self, client: ClientId) -> SessionAnswer | None:
+    def cached_answer(self, client: ClientId) -> SessionAnswer | None:
         """Return the cached answer to the latest applied request of ``client``, if there is one."""
         return self._answers.get(client)
 
@@ -116,7 +116,7 @@ class StateMachine:
         decoded = decode_image(image)
         self._values = dict(decoded.values)
         self._answers = dict(decoded.answers)
-        self._raw = RawLog(self._window, decoded.raw, decoded.compacted)
+        self._raw = RawLog(self._retention, decoded.raw, decoded.compacted)
 
     def _execute(self, command: LogCommand) -> Result:
         match command:
@@ -133,15 +133,17 @@ class StateMachine:
         changes: dict[str, Value] = {}
         view: Store = ChainMap(changes, self._values)
         observed: list[Value] = []
-        writes = not all(isinstance(operation, Get) for operation in micro)
+        has_writes = not all(isinstance(operation, Get) for operation in micro)
         for operation in micro:
             if isinstance(operation, Get):
                 value = view.get(operation.key)
-                observed.append(self._rules.observed_in_txn(value, len(observed), writes=writes))
+                observed.append(
+                    self._rules.txn_read_value(value, len(observed), has_writes=has_writes)
+                )
                 continue
             result = _write(view, operation)
             if isinstance(result, Refused):
-                self._values.update(self._rules.changes_of_refused(changes))
+                self._values.update(self._rules.writes_kept_on_abort(changes))
                 return result
         self._values.update(changes)
         return Executed(tuple(observed))
@@ -161,19 +163,19 @@ def _write(store: Store, command: Update) -> Result:
             store.pop(key, None)
             return APPLIED
         case Append(key=key, element=element):
-            held = _sequence(store, key)
-            if held is None:
+            current = _get_sequence(store, key)
+            if current is None:
                 return Refused(f"cannot append to {key!r}, {NOT_A_LIST}")
-            store[key] = (*held, element)
+            store[key] = (*current, element)
             return APPLIED
         case Enqueue() | Dequeue():
-            return _queue(store, command)
+            return _apply_queue_command(store, command)
         case AddToSet(key=key, element=element):
-            held = _sequence(store, key)
-            if held is None:
+            current = _get_sequence(store, key)
+            if current is None:
                 return Refused(f"cannot add to {key!r}, which is not a set")
-            if element not in held:
-                store[key] = (*held, element)
+            if element not in current:
+                store[key] = (*current, element)
             return APPLIED
         case Increment(key=key, by=by):
             return _increment(store, key, by)
@@ -181,36 +183,36 @@ def _write(store: Store, command: Update) -> Result:
             assert_never(command)
 
 
-def _queue(store: Store, command: Enqueue | Dequeue) -> Result:
-    held = _sequence(store, command.key)
-    if held is None:
+def _apply_queue_command(store: Store, command: Enqueue | Dequeue) -> Result:
+    current = _get_sequence(store, command.key)
+    if current is None:
         kind = type(command).__name__.lower()
         return Refused(f"cannot {kind} on {command.key!r}, which is not a queue")
     if isinstance(command, Enqueue):
-        store[command.key] = (*held, command.element)
+        store[command.key] = (*current, command.element)
         return APPLIED
-    if not held:
+    if not current:
         return APPLIED
-    store[command.key] = held[1:]
-    return Executed(held[:1])
+    store[command.key] = current[1:]
+    return Executed(current[:1])
 
 
 def _increment(store: Store, key: str, by: int) -> Result:
-    held = store.get(key)
-    if held is None:
-        held = 0
-    if not isinstance(held, int):
+    current = store.get(key)
+    if current is None:
+        current = 0
+    if not isinstance(current, int):
         return Refused(f"increment of {key!r}, which is not a counter")
-    total = held + by
+    total = current + by
     if not -INTEGER_MAX - 1 <= total <= INTEGER_MAX:
         return Refused(f"increment of {key!r} by {by}: {total} is out of range")
     store[key] = total
     return Executed((total,))
 
 
-def _sequence(store: Store, key: str) -> tuple[Scalar, ...] | None:
+def _get_sequence(store: Store, key: str) -> tuple[Scalar, ...] | None:
     """Return the list, queue or set at ``key``: ``()`` if absent, ``None`` if it is a scalar."""
-    held = store.get(key)
-    if held is None:
+    current = store.get(key)
+    if current is None:
         return ()
-    return held if isinstance(held, tuple) else None
+    return current if isinstance(current, tuple) else None

@@ -32,7 +32,7 @@ class ServesStaleReads(Rules):
     Revealed by: stale reads.
     """
 
-    def reads_applied_state(self, consistency: Consistency) -> bool:
+    def is_local_read(self, consistency: Consistency) -> bool:
         del consistency
         return True
 
@@ -63,9 +63,9 @@ class LeaseIgnoresDrift(Rules):
     Revealed by: stale reads.
     """
 
-    def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
+    def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:
         del clock_drift_max_ppm
-        return promise
+        return follower_lease
 
 
 class ForgetsSessions(Rules):
@@ -76,8 +76,8 @@ class ForgetsSessions(Rules):
     Revealed by: elements appended twice; overwritten values that reappear.
     """
 
-    def is_repeat(self, sequence: int, newest: int) -> bool:
-        del sequence, newest
+    def is_duplicate(self, sequence: int, last_sequence: int) -> bool:
+        del sequence, last_sequence
         return False
 
 
@@ -90,12 +90,12 @@ class TakesEverything(Rules):
     Revealed by: memory that grows with the load; answers that come too late.
     """
 
-    def has_room(self, held: int, held_max: int) -> bool:
-        del held, held_max
+    def has_capacity(self, used: int, limit: int) -> bool:
+        del used, limit
         return True
 
-    def has_room_for_bytes(self, held: int, more: int, held_max: int) -> bool:
-        del held, more, held_max
+    def has_capacity_for(self, used: int, needed: int, limit: int) -> bool:
+        del used, needed, limit
         return True
 
 
@@ -108,7 +108,7 @@ class SaysNotExecuted(Rules):
     Revealed by: writes that were refused but can be read.
     """
 
-    def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
+    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
         del position
         return Unavailable("leadership ended, not executed")
 
@@ -121,7 +121,7 @@ class SaysExecuted(Rules):
     Revealed by: lost writes; acknowledged entries that nobody committed.
     """
 
-    def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
+    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
         return Results(position, (Executed(),))
 
 
@@ -134,10 +134,10 @@ class AnswersByIndex(Rules):
     Revealed by: answers by nodes that no longer lead; lost writes.
     """
 
-    def awaited(self, position: Position) -> Position:
+    def waiter_key(self, position: Position) -> Position:
         return Position(Term(0), position.index)
 
-    def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
+    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
         del position
         return None
 
@@ -152,7 +152,7 @@ class ReadsBeforeOwnCommit(Rules):
     Revealed by: stale reads.
     """
 
-    def knows_commit_point(self, commit: Position, term: Term) -> bool:
+    def has_committed_in_term(self, commit: Position, term: Term) -> bool:
         del commit, term
         return True
 
@@ -184,7 +184,7 @@ class ReadsOutliveLeadership(Rules):
     Revealed by: stale reads.
     """
 
-    def reads_end_with_leadership(self) -> bool:
+    def drops_reads_on_step_down(self) -> bool:
         return False
 
 
@@ -197,9 +197,9 @@ class ForwardsAsNew(Rules):
     Revealed by: elements appended twice.
     """
 
-    def forwarded(self, put: PutEntries) -> PutEntries:
-        again = Session(ClientId(f"{put.session.client}, forwarded"), put.session.sequence)
-        return structs.replace(put, session=again)
+    def request_to_forward(self, put: PutEntries) -> PutEntries:
+        session = Session(ClientId(f"{put.session.client}, forwarded"), put.session.sequence)
+        return structs.replace(put, session=session)
 
 
 class LeaseAfterSleep(Rules):
@@ -212,9 +212,9 @@ class LeaseAfterSleep(Rules):
     Revealed by: stale reads.
     """
 
-    def lease_is_judged_at(self, now: Nanos, ticked: Nanos) -> Nanos:
+    def lease_check_time(self, now: Nanos, last_tick_at: Nanos) -> Nanos:
         del now
-        return ticked
+        return last_tick_at
 
 
 MUTANTS = (

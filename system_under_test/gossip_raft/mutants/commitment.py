@@ -131,10 +131,10 @@ class CommitsWholeBatches(Rules):
     def commit_point_from_positions(
         self, positions: Sequence[Position], members: int
     ) -> Position | None:
-        reached = super().commit_point_from_positions(positions, members)
-        if reached is None:
+        commit_point = super().commit_point_from_positions(positions, members)
+        if commit_point is None:
             return None
-        return max(position for position in positions if position.term == reached.term)
+        return max(position for position in positions if position.term == commit_point.term)
 
 
 class CountsByIndex(Rules):

@@ -17,7 +17,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
 
 
-class _Around:
+class _StorageWrapper:
     """A wrapper that passes every call on to the real storage."""
 
     def __init__(self, storage: Storage) -> None:
@@ -26,11 +26,11 @@ class _Around:
     def load(self) -> DurableState:
         return self._storage.load()
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        self._storage.persist(persist, durable)
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        self._storage.persist(persist, on_durable)
 
 
-class _InOrder(_Around):
+class _QueuedStorage(_StorageWrapper):
     """Storage that queues overlapping writes, and passes them on one by one."""
 
     def __init__(self, storage: Storage) -> None:
@@ -38,25 +38,25 @@ class _InOrder(_Around):
         self._queue: list[tuple[Persist, Callable[[], None]]] = []
         self._writing = False
 
-    def _write(self, persist: Persist, durable: Callable[[], None] = lambda: None) -> None:
-        self._queue.append((persist, durable))
+    def _write(self, persist: Persist, on_durable: Callable[[], None] = lambda: None) -> None:
+        self._queue.append((persist, on_durable))
         if not self._writing:
-            self._next()
+            self._write_next()
 
-    def _next(self) -> None:
+    def _write_next(self) -> None:
         if self._queue:
             self._writing = True
-            persist, durable = self._queue.pop(0)
-            self._storage.persist(persist, lambda: self._written(durable))
+            persist, on_durable = self._queue.pop(0)
+            self._storage.persist(persist, lambda: self._on_written(on_durable))
 
-    def _written(self, durable: Callable[[], None]) -> None:
+    def _on_written(self, on_durable: Callable[[], None]) -> None:
         self._writing = False
-        durable()
+        on_durable()
         if not self._writing:
-            self._next()
+            self._write_next()
 
 
-class ForgetsVote(_Around):
+class ForgetsVote(_StorageWrapper):
     """The node loses its term and vote at every start; the log survives.
 
     Mechanism: term and vote are kept in memory only.
@@ -66,11 +66,11 @@ class ForgetsVote(_Around):
     """
 
     def load(self) -> DurableState:
-        durable = self._storage.load()
-        return replace(durable, hard=replace(durable.hard, term=Term(0), vote=None))
+        state = self._storage.load()
+        return replace(state, hard=replace(state.hard, term=Term(0), vote=None))
 
 
-class NothingOnDisk(_Around):
+class NothingOnDisk(_StorageWrapper):
     """The node keeps term, vote and log in memory only.
 
     Mechanism: nothing is ever written.
@@ -82,12 +82,12 @@ class NothingOnDisk(_Around):
     def load(self) -> DurableState:
         return DurableState()
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         del persist
-        durable()
+        on_durable()
 
 
-class ReportsBeforeSync(_InOrder):
+class ReportsBeforeSync(_QueuedStorage):
     """The node tells the leader that it has entries before they are on disk.
 
     Mechanism: it starts the write and does not wait for the end.
@@ -95,15 +95,15 @@ class ReportsBeforeSync(_InOrder):
     Revealed by: a log that lost durable entries; leader completeness.
     """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.entries:
-            durable()
+            on_durable()
             self._write(persist)
         else:
-            self._write(persist, durable)
+            self._write(persist, on_durable)
 
 
-class VotesBeforeSync(_InOrder):
+class VotesBeforeSync(_QueuedStorage):
     """The node announces its vote before the vote is on disk.
 
     Mechanism: it waits only for writes that hold entries, and the write of a vote holds none.
@@ -111,15 +111,15 @@ class VotesBeforeSync(_InOrder):
     Revealed by: terms that go back; two votes in a term.
     """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.entries:
-            self._write(persist, durable)
+            self._write(persist, on_durable)
         else:
-            durable()
+            on_durable()
             self._write(persist)
 
 
-class SkipsSync(_Around):
+class SkipsSync(_StorageWrapper):
     """The node acknowledges writes without a sync, so the last few are in memory only.
 
     Mechanism: in real systems, the operating system usually flushes such writes later, so only a
@@ -136,21 +136,21 @@ class SkipsSync(_Around):
         super().__init__(storage)
         self._waiting: list[Persist] = []
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         self._waiting.append(persist)
         if len(self._waiting) < self.WAITING_MAX:
-            durable()
+            on_durable()
         else:
-            self._flush(durable)
+            self._flush(on_durable)
 
-    def _flush(self, durable: Callable[[], None]) -> None:
+    def _flush(self, on_durable: Callable[[], None]) -> None:
         if self._waiting:
-            self._storage.persist(self._waiting.pop(0), lambda: self._flush(durable))
+            self._storage.persist(self._waiting.pop(0), lambda: self._flush(on_durable))
         else:
-            durable()
+            on_durable()
 
 
-class BelievesFailedSync(_Around):
+class BelievesFailedSync(_StorageWrapper):
     """The node goes on after a failed sync as if it had succeeded.
 
     Mechanism: the sync is repeated and succeeds, because the kernel has forgotten the pages that it
@@ -159,14 +159,14 @@ class BelievesFailedSync(_Around):
     Revealed by: a log that lost durable entries; lost writes.
     """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         try:
-            self._storage.persist(persist, durable)
+            self._storage.persist(persist, on_durable)
         except SyncFailed:
-            durable()
+            on_durable()
 
 
-class TruncationNotSynced(_Around):
+class TruncationNotSynced(_StorageWrapper):
     """The node truncates its log on disk only together with the next entries that it writes.
 
     Mechanism: the truncation is noted in memory, while the old tail is still on disk.
@@ -176,20 +176,20 @@ class TruncationNotSynced(_Around):
 
     def __init__(self, storage: Storage) -> None:
         super().__init__(storage)
-        self._from: LogIndex | None = None
+        self._truncate_from: LogIndex | None = None
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        starts = [at for at in (self._from, persist.truncate_from) if at is not None]
-        self._from = min(starts, default=None)
-        start = self._from
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        starts = [at for at in (self._truncate_from, persist.truncate_from) if at is not None]
+        self._truncate_from = min(starts, default=None)
+        start = self._truncate_from
         if persist.entries or persist.snapshot is not None:
-            self._from = None
+            self._truncate_from = None
         else:
             start = None
-        self._storage.persist(replace(persist, truncate_from=start), durable)
+        self._storage.persist(replace(persist, truncate_from=start), on_durable)
 
 
-class TornTailAccepted(_Around):
+class TornTailAccepted(_StorageWrapper):
     """The node treats a partly written record as a whole one.
 
     Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). This
@@ -199,19 +199,19 @@ class TornTailAccepted(_Around):
     Revealed by: a log that differs after a restart from what was written; log matching.
     """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if not persist.entries or not persist.entries[-1].commands:
-            self._storage.persist(persist, durable)
+            self._storage.persist(persist, on_durable)
             return
         last = persist.entries[-1]
         torn = (*persist.entries[:-1], replace(last, commands=()))
         rest = Persist(persist.hard, last.index, (last,))
         self._storage.persist(
-            replace(persist, entries=torn), lambda: self._storage.persist(rest, durable)
+            replace(persist, entries=torn), lambda: self._storage.persist(rest, on_durable)
         )
 
 
-class SnapshotInPlace(_Around):
+class SnapshotInPlace(_StorageWrapper):
     """The node overwrites its previous snapshot in place.
 
     Mechanism: there is no second file and no rename, so for a while the disk has half of the new
@@ -220,19 +220,19 @@ class SnapshotInPlace(_Around):
     Revealed by: a node that cannot start.
     """
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.snapshot is None:
-            self._storage.persist(persist, durable)
+            self._storage.persist(persist, on_durable)
             return
         image = persist.snapshot.image
         half = replace(persist.snapshot, image=image[: len(image) // 2])
         rest = Persist(persist.hard, None, (), persist.snapshot)
         self._storage.persist(
-            replace(persist, snapshot=half), lambda: self._storage.persist(rest, durable)
+            replace(persist, snapshot=half), lambda: self._storage.persist(rest, on_durable)
         )
 
 
-class ForgetsTheWipe(_Around):
+class ForgetsTheWipe(_StorageWrapper):
     """The node does not notice that its disk was lost.
 
     Mechanism: nothing distinguishes a wiped node from one that never held anything, so it votes
@@ -243,11 +243,11 @@ class ForgetsTheWipe(_Around):
     """
 
     def load(self) -> DurableState:
-        durable = self._storage.load()
-        return replace(durable, hard=replace(durable.hard, recovering=False))
+        state = self._storage.load()
+        return replace(state, hard=replace(state.hard, recovering=False))
 
 
-class VotesInTwoSteps(_Around):
+class VotesInTwoSteps(_StorageWrapper):
     """The node writes its vote in two steps: first the term, then the candidate.
 
     Mechanism: a crash between the steps leaves the new term on disk with the vote of the old term.
@@ -264,19 +264,19 @@ class VotesInTwoSteps(_Around):
         self._vote: NodeId | None = None
 
     def load(self) -> DurableState:
-        durable = self._storage.load()
-        self._vote = durable.hard.vote
-        return durable
+        state = self._storage.load()
+        self._vote = state.hard.vote
+        return state
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         before, vote = self._vote, persist.hard.vote
         if vote in {None, before}:
-            self._storage.persist(persist, durable)
+            self._storage.persist(persist, on_durable)
             return
         self._vote = vote
         first = replace(persist, hard=replace(persist.hard, vote=before))
         rest = Persist(persist.hard, None, ())
-        self._storage.persist(first, lambda: self._storage.persist(rest, durable))
+        self._storage.persist(first, lambda: self._storage.persist(rest, on_durable))
 
 
 class GrantsRepetitions(Rules):
@@ -313,7 +313,7 @@ class DeletesTheUnnamed(ForgetsTheWipe):
         try:
             return super().load()
         except DamagedStorage as damage:
-            return DurableState(damage.sound.hard)
+            return DurableState(damage.intact_state.hard)
 
 
 class CutsAtDamage(ForgetsTheWipe):
@@ -331,7 +331,7 @@ class CutsAtDamage(ForgetsTheWipe):
         try:
             return super().load()
         except DamagedStorage as damage:
-            return damage.sound
+            return damage.intact_state
 
 
 MUTANTS = (
@@ -406,8 +406,8 @@ MUTANTS = (
         needs=(
             Need.CRASH,
             Need.TRANSFER,
-            Need.QUIET,
-            Need.OVERLAP,
+            Need.LOW_LOAD,
+            Need.OVERLAPPING_FAULTS,
         ),
         revealed_by=(
             "leader completeness",

@@ -65,10 +65,10 @@ class ObeysLowerTerms(Rules):
         announced = _announced_term(message)
         return super().highest_term_seen(message) if announced is None else announced
 
-    def adopts_term(self, message: Message, seen: Term, term: Term) -> bool:
+    def adopts_term(self, message: Message, seen_term: Term, term: Term) -> bool:
         if _announced_term(message) is not None:
-            return seen != term
-        return super().adopts_term(message, seen, term)
+            return seen_term != term
+        return super().adopts_term(message, seen_term, term)
 
 
 def _announced_term(message: Message) -> Term | None:
@@ -108,7 +108,7 @@ class CountsStaleVotes(Rules):
     Revealed by: a leader that no majority elected.
     """
 
-    def is_of_election(self, request: RequestId, first: RequestId) -> bool:
+    def is_current_election(self, request: RequestId, first: RequestId) -> bool:
         del request, first
         return True
 
@@ -127,8 +127,8 @@ class KeepsLeading(Rules):
     Revealed by: log matching; commits by a node that was not elected in the term.
     """
 
-    def steps_down(self, message: Message, *, leads: bool) -> bool:
-        return not (leads and isinstance(message.body, RequestVote))
+    def steps_down(self, message: Message, *, is_leader: bool) -> bool:
+        return not (is_leader and isinstance(message.body, RequestVote))
 
 
 class HeartbeatSkipsRole(Rules):
@@ -144,8 +144,8 @@ class HeartbeatSkipsRole(Rules):
         the term.
     """
 
-    def steps_down(self, message: Message, *, leads: bool) -> bool:
-        return not (leads and isinstance(message.body, Heartbeat))
+    def steps_down(self, message: Message, *, is_leader: bool) -> bool:
+        return not (is_leader and isinstance(message.body, Heartbeat))
 
 
 class IgnoresTermsOfAnswers(Rules):
@@ -177,7 +177,7 @@ class NeverElectsAgain(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def minds_silence(self, term: Term) -> bool:
+    def campaigns_on_timeout(self, term: Term) -> bool:
         return term == 0
 
 
@@ -234,7 +234,7 @@ class BelievesOldNews(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def retelling_is_news(self) -> bool:
+    def duplicate_proves_alive(self) -> bool:
         return True
 
 
@@ -248,7 +248,7 @@ class WaitsForFormerLeader(Rules):
     Revealed by: a cluster without a leader for longer than timeouts allow.
     """
 
-    def is_leader_evidence(self, record: GossipRecord, term: Term) -> bool:
+    def claims_leadership(self, record: GossipRecord, term: Term) -> bool:
         return record.term <= term and record.leader == record.node
 
 
@@ -261,7 +261,7 @@ class NoCheckQuorum(Rules):
     Revealed by: a leader without followers that accepts requests and answers none.
     """
 
-    def keeps_leading(self, contacts: int, members: int) -> bool:
+    def has_active_quorum(self, contacts: int, members: int) -> bool:
         del contacts, members
         return True
 
@@ -276,7 +276,7 @@ class NoPreVote(Rules):
     Revealed by: needless elections.
     """
 
-    def asks_before_campaign(self, *, transfer: bool) -> bool:
+    def needs_pre_vote(self, *, transfer: bool) -> bool:
         del transfer
         return False
 
@@ -289,7 +289,7 @@ class AnyRequestPostpones(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def vote_request_postpones(self, *, granted: bool) -> bool:
+    def vote_request_resets_timer(self, *, granted: bool) -> bool:
         del granted
         return True
 
@@ -417,7 +417,7 @@ MUTANTS = (
         ids=("S23",),
         summary="Nodes never start a second election, even if the leader fails.",
         breaks=("liveness",),
-        needs=(Need.CRASH, Need.PEACE),
+        needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=NeverElectsAgain,
     ),
@@ -426,7 +426,7 @@ MUTANTS = (
         ids=("S24",),
         summary="A candidate wins only with the votes of all nodes.",
         breaks=("liveness",),
-        needs=(Need.CRASH, Need.PEACE),
+        needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=WaitsForAll,
     ),
@@ -462,7 +462,7 @@ MUTANTS = (
         ids=("M16",),
         summary="Nodes postpone the election when they hear old gossip about a dead leader.",
         breaks=("liveness",),
-        needs=(Need.CRASH, Need.PEACE),
+        needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=BelievesOldNews,
     ),
@@ -471,7 +471,7 @@ MUTANTS = (
         ids=("M22",),
         summary="Nodes postpone an election when they hear from the leader of an earlier term.",
         breaks=("liveness",),
-        needs=(Need.ELECTION, Need.ONE_WAY_PARTITION, Need.CRASH, Need.PEACE),
+        needs=(Need.ELECTION, Need.ONE_WAY_PARTITION, Need.CRASH, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
         random=False,
@@ -482,7 +482,7 @@ MUTANTS = (
         ids=("R15",),
         summary="A leader keeps leading although it hears from no majority.",
         breaks=("liveness",),
-        needs=(Need.PARTITION, Need.PEACE),
+        needs=(Need.PARTITION, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=NoCheckQuorum,
     ),
@@ -491,7 +491,7 @@ MUTANTS = (
         ids=("R16",),
         summary="A node raises its term for an election that it cannot win.",
         breaks=("liveness",),
-        needs=(Need.PARTITION, Need.PEACE),
+        needs=(Need.PARTITION, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=NoPreVote,
     ),
@@ -500,7 +500,7 @@ MUTANTS = (
         ids=("R17",),
         summary="Nodes reset their election timer even when they refuse a vote request.",
         breaks=("liveness",),
-        needs=(Need.CRASH, Need.PARTITION, Need.PEACE),
+        needs=(Need.CRASH, Need.PARTITION, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
         random=False,
@@ -511,7 +511,7 @@ MUTANTS = (
         ids=("R18",),
         summary="All nodes wait equally long before they campaign.",
         breaks=("liveness",),
-        needs=(Need.PEACE,),
+        needs=(Need.FAULT_FREE_PERIOD,),
         revealed_by=("claim",),
         rules=SameTimeout,
     ),

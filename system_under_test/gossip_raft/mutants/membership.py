@@ -33,8 +33,8 @@ class ChangesTwiceAtOnce(Rules):
     Revealed by: two membership changes at a time; leader completeness.
     """
 
-    def change_is_over(self, since: LogIndex, commit: LogIndex) -> bool:
-        del since, commit
+    def is_change_committed(self, change_index: LogIndex, commit: LogIndex) -> bool:
+        del change_index, commit
         return True
 
 
@@ -47,7 +47,7 @@ class CountsTheRemoved(Rules):
     Revealed by: the commit rule; leader completeness; lost writes.
     """
 
-    def is_counted(self, node: NodeId, membership: Membership) -> bool:
+    def counts_toward_quorum(self, node: NodeId, membership: Membership) -> bool:
         del node, membership
         return True
 
@@ -77,7 +77,7 @@ class HandsOverTooEarly(Rules):
     Revealed by: unavailability; writes under way are lost.
     """
 
-    def may_take_over(self, record: GossipRecord | None, last: Position, term: Term) -> bool:
+    def may_transfer_to(self, record: GossipRecord | None, last: Position, term: Term) -> bool:
         del record, last, term
         return True
 
@@ -125,7 +125,7 @@ MUTANTS = (
         needs=(
             Need.MEMBERSHIP,
             Need.CRASH,
-            Need.QUIET,
+            Need.LOW_LOAD,
         ),
         nodes_min=5,
         revealed_by=(
@@ -144,7 +144,7 @@ MUTANTS = (
         breaks=("availability",),
         needs=(
             Need.TRANSFER,
-            Need.PEACE,
+            Need.FAULT_FREE_PERIOD,
         ),
         revealed_by=("claim",),
         rules=HandsOverTooEarly,

@@ -37,20 +37,20 @@ class Need(Enum):
     REFUSALS = "refused transactions"
     READS = "reads right after writes"
     BATCHES = "requests with several commands"
-    EMPTY = "entries without content"
+    EMPTY_ENTRIES = "entries without content"
     LEASE_READS = "reads by lease"
     GATEWAY = "requests that followers forward"
     OVERLOAD = "overload"
-    SHUNNED = "nodes that hear others but not the leader"
+    PARTIAL_PARTITION = "nodes that hear others but not the leader"
     FLAPPING = "nodes that are cut off one right after the other"
     STRAGGLING = "messages delayed past an election"
     CHAINS = "nodes that pull from each other"
-    PEACE = "a calm run"
-    QUIET = "few requests"
-    OVERLAP = "several faults at once"
+    FAULT_FREE_PERIOD = "a calm run"
+    LOW_LOAD = "few requests"
+    OVERLAPPING_FAULTS = "several faults at once"
 
 
-def _sound_storage(storage: Storage) -> Storage:
+def _unwrapped_storage(storage: Storage) -> Storage:
     return storage
 
 
@@ -84,7 +84,7 @@ class Mutant:
     revealed_by: tuple[str, ...] = ()
     random: bool = True
     rules: Callable[[], Rules] = Rules
-    storage: Callable[[Storage], Storage] = _sound_storage
+    storage: Callable[[Storage], Storage] = _unwrapped_storage
 
     def docstring_part(self, part: str) -> str:
         """Return what the bug's class docstring says after ``part`` and a colon, or "".
@@ -92,6 +92,6 @@ class Mutant:
         The parts are ``Mechanism``, ``Seen`` (if a source is known), ``Needs`` and ``Revealed by``.
         """
         docs = (kind.__doc__ or "" for kind in (self.rules, self.storage))
-        story = " ".join(next((doc for doc in docs if "Mechanism: " in doc), "").split())
-        _, _, after = story.partition(f"{part}: ")
+        docstring = " ".join(next((doc for doc in docs if "Mechanism: " in doc), "").split())
+        _, _, after = docstring.partition(f"{part}: ")
         return re.split(r" (?:Mechanism|Seen|Needs|Revealed by): ", after)[0].rstrip(".")

@@ -68,8 +68,8 @@ class LeaderRollsBack(TruncatesOnMismatch):
         "leader append-only").
     """
 
-    def may_pull(self, *, follows: bool) -> bool:
-        del follows
+    def may_pull(self, *, is_follower: bool) -> bool:
+        del is_follower
         return True
 
 
@@ -96,9 +96,9 @@ class PullsUnchecked(Rules):
     Revealed by: log matching; state-machine safety.
     """
 
-    def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
-        del asked, matched
-        return held is not None
+    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
+        del puller_last, matched
+        return found is not None
 
 
 class NeverRollsBack(Rules):
@@ -124,7 +124,7 @@ class TakesLastTwice(Rules):
     Revealed by: log matching; a write executed twice.
     """
 
-    def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    def entries_to_append(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
         if not entries:
             return ()
         last = entries[-1]
@@ -141,9 +141,9 @@ class FirstIndexIsNone(Rules):
     Revealed by: nodes that never converge.
     """
 
-    def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
-        number = asked.index - 1
-        return bool(number) and super().holds_what_is_asked(asked, held, matched=matched)
+    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
+        number = puller_last.index - 1
+        return bool(number) and super().log_matches(puller_last, found, matched=matched)
 
 
 class WrapsEmptyAnew(Rules):
@@ -157,7 +157,7 @@ class WrapsEmptyAnew(Rules):
     Revealed by: log matching.
     """
 
-    def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    def entries_to_append(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
         return tuple(
             replace(entry, session=Session(ClientId("anew"), entry.index))
             if entry.commands == (Raw("{}"),)
@@ -193,12 +193,14 @@ class TrustsOldMatch(Rules):
     Revealed by: log matching; state-machine safety.
     """
 
-    def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
-        del asker, term
-        return last.index > asked.index
+    def ends_long_poll(
+        self, puller_last: Position, last: Position, puller_term: Term, term: Term
+    ) -> bool:
+        del puller_term, term
+        return last.index > puller_last.index
 
-    def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
-        return matched or super().holds_what_is_asked(asked, held, matched=matched)
+    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
+        return matched or super().log_matches(puller_last, found, matched=matched)
 
 
 class TakesNothingForMatch(Rules):
@@ -212,8 +214,8 @@ class TakesNothingForMatch(Rules):
     Revealed by: the commit rule; state-machine safety.
     """
 
-    def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
-        return held is None or super().holds_what_is_asked(asked, held, matched=matched)
+    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
+        return found is None or super().log_matches(puller_last, found, matched=matched)
 
 
 class WaitsForEver(Rules):
@@ -230,9 +232,9 @@ class WaitsForEver(Rules):
         del timeout
         return NEVER
 
-    def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
-        del usual, least
-        return most
+    def pull_retry_timeout(self, estimate: Nanos | None, minimum: Nanos, maximum: Nanos) -> Nanos:
+        del estimate, minimum
+        return maximum
 
 
 class PullsInCircles(Rules):
@@ -248,19 +250,19 @@ class PullsInCircles(Rules):
         del pulls_from_us
         return True
 
-    def chooses_sync_source(
+    def choose_sync_source(
         self,
         own_last: Position,
         leader: GossipRecord | None,
         candidates: Collection[GossipRecord],
-        distances: Mapping[NodeId, Nanos],
+        rtts: Mapping[NodeId, Nanos],
         lag_max: int,
     ) -> NodeId | None:
-        del distances, lag_max
+        del rtts, lag_max
         if leader is not None:
             return leader.node
-        enough = [record for record in candidates if record.last >= own_last]
-        return min((record.node for record in enough), default=None)
+        eligible = [record for record in candidates if record.last >= own_last]
+        return min((record.node for record in eligible), default=None)
 
 
 MUTANTS = (
@@ -313,7 +315,7 @@ MUTANTS = (
         ids=("M17",),
         summary="Entries that a node lost with its disk still count towards commits.",
         breaks=("leader completeness", "durability"),
-        needs=(Need.CRASH, Need.PEACE),
+        needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=(
             "leader completeness",
             "acknowledged entries are kept",
@@ -376,7 +378,7 @@ MUTANTS = (
         ids=("S16",),
         summary="A follower changes the request ID of pulled entries whose content is empty.",
         breaks=("log matching",),
-        needs=(Need.EMPTY,),
+        needs=(Need.EMPTY_ENTRIES,),
         revealed_by=(
             "log matching",
             "entries come from leaders",
@@ -438,7 +440,7 @@ MUTANTS = (
         ids=("M05",),
         summary="Nodes cut off from the leader pull from each other, not from an up-to-date node.",
         breaks=("liveness",),
-        needs=(Need.SHUNNED, Need.PEACE),
+        needs=(Need.PARTIAL_PARTITION, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
         rules=PullsInCircles,

@@ -83,9 +83,9 @@ class LeavesOutMembership(Rules):
     """
 
     def membership_in_snapshot(
-        self, there: Membership, before: Membership, initial: Membership
+        self, current: Membership, previous: Membership, initial: Membership
     ) -> Membership:
-        del there, before
+        del current, previous
         return initial
 
 
@@ -100,10 +100,10 @@ class LeavesOutLastChange(Rules):
     """
 
     def membership_in_snapshot(
-        self, there: Membership, before: Membership, initial: Membership
+        self, current: Membership, previous: Membership, initial: Membership
     ) -> Membership:
-        del there, initial
-        return before
+        del current, initial
+        return previous
 
 
 class KeepsConflictingLog(Rules):
@@ -118,9 +118,9 @@ class KeepsConflictingLog(Rules):
         hashicorp/raft, the node fetched the snapshot again and again.)
     """
 
-    def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
+    def keeps_log(self, snapshot: Position, found: Position | None) -> bool:
         del snapshot
-        return held is not None
+        return found is not None
 
 
 class KeepsUncommittedMembership(Rules):
@@ -246,7 +246,7 @@ MUTANTS = (
             Need.MEMBERSHIP,
             Need.COMPACTION,
             Need.CRASH,
-            Need.QUIET,
+            Need.LOW_LOAD,
         ),
         revealed_by=(
             "leader completeness",
@@ -276,7 +276,7 @@ MUTANTS = (
             Need.MEMBERSHIP,
             Need.COMPACTION,
             Need.FLAPPING,
-            Need.OVERLAP,
+            Need.OVERLAPPING_FAULTS,
         ),
         nodes_min=4,
         revealed_by=(

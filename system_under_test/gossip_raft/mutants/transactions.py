@@ -20,11 +20,11 @@ class AppliesByClock(Rules):
     Revealed by: the same entry with different results; states that differ.
     """
 
-    def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
-        del stops
+    def entry_to_apply(self, entry: Entry, now: Nanos, *, is_stopping: bool) -> Entry:
+        del is_stopping
         if now // MS % 2 == 0:
             return entry
-        return replace(entry, commands=tuple(map(_backwards, reversed(entry.commands))))
+        return replace(entry, commands=tuple(map(_reverse_steps, reversed(entry.commands))))
 
 
 class LosesAppendsInBatch(Rules):
@@ -35,10 +35,10 @@ class LosesAppendsInBatch(Rules):
     Revealed by: lost elements.
     """
 
-    def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
-        del now, stops
-        later: set[str] = set()
-        kept = [_without_lost(command, later) for command in reversed(entry.commands)]
+    def entry_to_apply(self, entry: Entry, now: Nanos, *, is_stopping: bool) -> Entry:
+        del now, is_stopping
+        later_keys: set[str] = set()
+        kept = [_drop_earlier_appends(command, later_keys) for command in reversed(entry.commands)]
         return replace(entry, commands=tuple(reversed(kept)))
 
 
@@ -51,8 +51,8 @@ class ExecutesFirstOnly(Rules):
     Revealed by: sums that change; batches that are executed in part.
     """
 
-    def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
-        del now, stops
+    def entry_to_apply(self, entry: Entry, now: Nanos, *, is_stopping: bool) -> Entry:
+        del now, is_stopping
         first, rest = entry.commands[:1], entry.commands[1:]
         return replace(entry, commands=(*first, *(Txn(()) for _ in rest))) if rest else entry
 
@@ -70,9 +70,9 @@ class SkipsWhileStopping(Rules):
         between nodes.
     """
 
-    def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
+    def entry_to_apply(self, entry: Entry, now: Nanos, *, is_stopping: bool) -> Entry:
         del now
-        if stops and entry.index % 2 == 0:
+        if is_stopping and entry.index % 2 == 0:
             return replace(entry, commands=tuple(Txn(()) for _ in entry.commands))
         return entry
 
@@ -87,8 +87,8 @@ class ReadsSkewed(Rules):
     Revealed by: read skew (G-single).
     """
 
-    def observed_in_txn(self, value: Value, reads_before: int, *, writes: bool) -> Value:
-        del writes
+    def txn_read_value(self, value: Value, reads_before: int, *, has_writes: bool) -> Value:
+        del has_writes
         return _without_newest(value) if reads_before else value
 
 
@@ -102,9 +102,9 @@ class ReadsBeforeConcurrent(Rules):
     Revealed by: lost update; G2-item.
     """
 
-    def observed_in_txn(self, value: Value, reads_before: int, *, writes: bool) -> Value:
+    def txn_read_value(self, value: Value, reads_before: int, *, has_writes: bool) -> Value:
         del reads_before
-        return _without_newest(value) if writes else value
+        return _without_newest(value) if has_writes else value
 
 
 class KeepsPartOfRefused(Rules):
@@ -115,32 +115,32 @@ class KeepsPartOfRefused(Rules):
     Revealed by: dirty updates: writes of a transaction that was reported as refused.
     """
 
-    def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
+    def writes_kept_on_abort(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
         return changes
 
 
-def _backwards(command: LogCommand) -> LogCommand:
+def _reverse_steps(command: LogCommand) -> LogCommand:
     return Txn(command.micro[::-1]) if isinstance(command, Txn) else command
 
 
-def _without_lost(command: LogCommand, later: set[str]) -> LogCommand:
+def _drop_earlier_appends(command: LogCommand, later_keys: set[str]) -> LogCommand:
     """Drop each append in ``command`` that is followed by another append to the same key.
 
-    ``LosesAppendsInBatch`` calls this on a request's commands from last to first. The set ``later``
+    ``LosesAppendsInBatch`` calls this on a request's commands from last to first. The set ``later_keys``
     holds the keys that later commands append to; this command's keys are added to it.
     """
     if isinstance(command, Append):
-        is_lost = command.key in later
-        later.add(command.key)
+        is_lost = command.key in later_keys
+        later_keys.add(command.key)
         return Txn(()) if is_lost else command
     if not isinstance(command, Txn):
         return command
     kept = []
     for operation in reversed(command.micro):
         if isinstance(operation, Append):
-            if operation.key in later:
+            if operation.key in later_keys:
                 continue
-            later.add(operation.key)
+            later_keys.add(operation.key)
         kept.append(operation)
     return Txn(tuple(reversed(kept)))
 

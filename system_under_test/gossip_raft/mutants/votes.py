@@ -24,10 +24,10 @@ class AsksBeforeSync(Rules):
         entries.
     """
 
-    def saves_first(self, bodies: Iterable[Body]) -> bool:
+    def persists_before_send(self, bodies: Iterable[Body]) -> bool:
         return not any(isinstance(body, RequestVote) for body in bodies)
 
-    def is_of_election(self, request: RequestId, first: RequestId) -> bool:
+    def is_current_election(self, request: RequestId, first: RequestId) -> bool:
         del request, first
         return True
 
@@ -68,7 +68,7 @@ class ForgetsVoteForLeader(Rules):
         it gives up.
     """
 
-    def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
+    def current_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
         return vote if leader is None else None
 
 
@@ -125,7 +125,7 @@ MUTANTS = (
             Need.TRANSFER,
             Need.FLAPPING,
             Need.STRAGGLING,
-            Need.OVERLAP,
+            Need.OVERLAPPING_FAULTS,
         ),
         revealed_by=("one vote a term",),
         random=False,
@@ -136,7 +136,7 @@ MUTANTS = (
         ids=("N13",),
         summary="Nodes refuse all votes because they still believe in a leader that stepped down.",
         breaks=("liveness",),
-        needs=(Need.ONE_WAY_PARTITION, Need.PEACE),
+        needs=(Need.ONE_WAY_PARTITION, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=RefusesFormerLeader,
     ),

@@ -18,7 +18,7 @@ from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, say_ready
+from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, notify_ready
 from hearsay.system_under_test.processes.signals import on_termination
 
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")
@@ -52,19 +52,19 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
         directory,
         rng,
         arguments.bug,
-        rebuild_as=arguments.rebuild,
+        rebuild_incarnation=arguments.rebuild,
         verify=arguments.verify,
     )
 
     def stop() -> None:
         log.info("received a signal to stop")
-        server.retire()
+        server.shut_down()
 
     on_termination(stop)
     try:
         port, incarnation = await server.start()
         if not arguments.quiet:
-            say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation)
+            notify_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation)
             print_role_changes(node)
         code = await server.wait()
     except LiveError as error:

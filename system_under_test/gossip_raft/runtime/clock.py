@@ -10,7 +10,7 @@ from hearsay.base.names import Nanos
 from hearsay.system_under_test.processes.linux import true_monotonic_ns
 
 
-def seconds_since_1970() -> int:
+def unix_time_s() -> int:
     """Return the Unix time in seconds. It is the incarnation of a node that lost its disk."""
     return int(time.time())
 
@@ -20,13 +20,13 @@ def monotonic_now() -> Nanos:
     return Nanos(true_monotonic_ns())
 
 
-async def pause(duration: Nanos) -> None:
+async def sleep_for(duration: Nanos) -> None:
     """Wait for ``duration`` nanoseconds."""
     clock = MonotonicClock()
-    over = asyncio.Event()
-    clock.wake_at(Nanos(clock.now() + duration), over.set)
+    expired = asyncio.Event()
+    clock.wake_at(Nanos(clock.now() + duration), expired.set)
     try:
-        await over.wait()
+        await expired.wait()
     finally:
         clock.cancel()
 
@@ -37,13 +37,13 @@ class MonotonicClock:
     def __init__(self) -> None:
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = Nanos(0)
-        self._asked: tuple[Nanos, Callable[[], None]] | None = None
+        self._pending: tuple[Nanos, Callable[[], None]] | None = None
 
     def now(self) -> Nanos:
         return Nanos(time.monotonic_ns())
 
     def wake_at(self, time: Nanos, wake: Callable[[], None]) -> None:
-        self._asked = (time, wake)
+        self._pending = (time, wake)
         # A busy node postpones its wake-up with every message. Setting the timer each time
         # would be slow: it fires early instead, and is then set again.
         if self._timer is None or time < self._timer_at:
@@ -65,8 +65,8 @@ class MonotonicClock:
 
     def _fire(self) -> None:
         self._timer = None
-        assert self._asked is not None
-        time, wake = self._asked
+        assert self._pending is not None
+        time, wake = self._pending
         if self.now() < time:
             self._set_timer(time)
         else:

@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.names import NodeId
-from hearsay.base.tasks import in_background
+from hearsay.base.tasks import spawn
 from hearsay.system_under_test.gossip_raft.core.types import Incarnation
-from hearsay.system_under_test.gossip_raft.runtime.clock import seconds_since_1970
+from hearsay.system_under_test.gossip_raft.runtime.clock import unix_time_s
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     LOOPBACK,
     Configuration,
 )
-from hearsay.system_under_test.processes.child import ChildProcess, Death
+from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
 
 NODE_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime"
 GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.gateway"
@@ -75,7 +75,7 @@ class NodeSpec:
 
 
 @dataclass(frozen=True, slots=True)
-class Started:
+class StartedNode:
     """The address, process ID and incarnation that a node reports when it is ready."""
 
     address: str
@@ -90,22 +90,22 @@ class NodeProcess:
         self,
         cluster: str,
         spec: NodeSpec,
-        on_death: Callable[[Death], None],
+        on_death: Callable[[UnexpectedExit], None],
         on_output: Callable[[str], None] = lambda _: None,
     ) -> None:
         self.spec: Final = spec
         self._cluster = cluster
         self._on_output = on_output
-        self._forwarding: asyncio.Task[None] | None = None
+        self._output_task: asyncio.Task[None] | None = None
         log = spec.directory.resolve() / "server.log"
         self._process = ChildProcess(spec.id, NODE_MODULE, (), log, on_death)
-        self._started: Started | None = None
+        self._started: StartedNode | None = None
 
     @property
     def running(self) -> bool:
         return self._process.running
 
-    async def start(self, *, rebuild: bool = False) -> Started:
+    async def start(self, *, rebuild: bool = False) -> StartedNode:
         """Start the node unless it is running; return what it reported when it became ready.
 
         If ``rebuild`` is set, a node with lost or damaged data fetches it from the other nodes.
@@ -114,11 +114,11 @@ class NodeProcess:
             ProcessFailed: It ended or was not ready in time; the message has its last log lines.
         """
         if self._started is None or not self.running:
-            more = ["--rebuild", str(seconds_since_1970())] if rebuild else []
-            said = await self._process.start(*self.spec.configure(self._cluster), *more)
-            self._forwarding = in_background(self._process.forward_output(self._on_output))
-            address = f"{LOOPBACK}:{said['port']}"
-            self._started = Started(address, said["pid"], Incarnation(said["incarnation"]))
+            extra_args = ["--rebuild", str(unix_time_s())] if rebuild else []
+            ready = await self._process.start(*self.spec.configure(self._cluster), *extra_args)
+            self._output_task = spawn(self._process.forward_output(self._on_output))
+            address = f"{LOOPBACK}:{ready['port']}"
+            self._started = StartedNode(address, ready["pid"], Incarnation(ready["incarnation"]))
         return self._started
 
     async def kill(self) -> None:
@@ -157,14 +157,14 @@ class ClusterProcesses:
         self,
         cluster: str,
         specs: Iterable[NodeSpec],
-        on_death: Callable[[Death], None],
+        on_death: Callable[[UnexpectedExit], None],
         on_output: Callable[[str], None] = lambda _: None,
     ) -> None:
         self.nodes: Final = {
             spec.id: NodeProcess(cluster, spec, on_death, on_output) for spec in specs
         }
 
-    async def start_all(self, *, rebuild: bool = False) -> dict[NodeId, Started]:
+    async def start_all(self, *, rebuild: bool = False) -> dict[NodeId, StartedNode]:
         """Start all nodes in parallel; ``rebuild`` lets them start with lost or damaged data.
 
         Raises:
@@ -172,7 +172,7 @@ class ClusterProcesses:
         """
         starting = [node.start(rebuild=rebuild) for node in self.nodes.values()]
         results = await asyncio.gather(*starting, return_exceptions=True)
-        started: dict[NodeId, Started] = {}
+        started: dict[NodeId, StartedNode] = {}
         for node, result in zip(self.nodes, results, strict=True):
             if isinstance(result, BaseException):
                 await self.stop_all()
@@ -192,7 +192,7 @@ class GatewayProcess:
         self,
         configuration: Path,
         log: Path,
-        on_death: Callable[[Death], None],
+        on_death: Callable[[UnexpectedExit], None],
         timeout_s: float = 5.0,
         bug: str | None = None,
     ) -> None:

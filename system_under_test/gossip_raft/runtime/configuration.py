@@ -26,10 +26,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from hearsay.base.errors import WrongField
+from hearsay.base.errors import BadField
 from hearsay.base.names import NodeId
-from hearsay.base.spelling import choose_from, not_one_of
-from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
+from hearsay.base.spelling import not_one_of, suggest_choices
+from hearsay.system_under_test.gossip_raft.core.config import (
+    HeartbeatMode,
+    NodeConfig,
+    ReplicationShape,
+)
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 
 LOOPBACK: Final = "127.0.0.1"
@@ -62,12 +66,12 @@ _TIMING_COUNTS: Final = (
     "log_keep",
     "snapshot_chunk_bytes",
 )
-_TOPOLOGY_WORDS: Final[Mapping[str, type[Heartbeats | Shape]]] = {
-    "heartbeats": Heartbeats,
-    "shape": Shape,
+_TOPOLOGY_ENUMS: Final[Mapping[str, type[HeartbeatMode | ReplicationShape]]] = {
+    "heartbeats": HeartbeatMode,
+    "shape": ReplicationShape,
 }
 _TOPOLOGY_COUNTS: Final = ("children_max", "depth_max")
-_TOPOLOGY_FIELDS: Final = {*_TOPOLOGY_WORDS, *_TOPOLOGY_COUNTS}
+_TOPOLOGY_FIELDS: Final = {*_TOPOLOGY_ENUMS, *_TOPOLOGY_COUNTS}
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 _ADDRESS: Final = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*):([0-9]{1,5})")
 _PORT_MAX: Final = 65535
@@ -92,7 +96,7 @@ class Configuration:
     topology: Mapping[str, int | str] = field(default_factory=dict)
 
     @property
-    def first_members(self) -> tuple[NodeId, ...]:
+    def initial_members(self) -> tuple[NodeId, ...]:
         return tuple(self.addresses) if self.members is None else self.members
 
     def node_config(self, node: NodeId) -> NodeConfig:
@@ -105,11 +109,11 @@ class Configuration:
         self.address(node)
         overrides: dict[str, Any] = in_nanoseconds(self.timing)
         for name, value in self.topology.items():
-            words = _TOPOLOGY_WORDS.get(name)
-            overrides[name] = value if words is None else words(value)
+            enum_type = _TOPOLOGY_ENUMS.get(name)
+            overrides[name] = value if enum_type is None else enum_type(value)
         try:
-            return NodeConfig(id=node, members=self.first_members, **overrides)
-        except WrongField as error:
+            return NodeConfig(id=node, members=self.initial_members, **overrides)
+        except BadField as error:
             section = "topology" if error.field in _TOPOLOGY_FIELDS else "timing"
             raise ConfigurationError(self.file, section, str(error)) from error
 
@@ -151,7 +155,7 @@ def in_nanoseconds(timing: Mapping[str, int]) -> dict[str, int]:
     }
 
 
-def is_allowed(address: str) -> bool:
+def is_loopback(address: str) -> bool:
     """Return whether ``address`` is on loopback: nodes answer anybody who can connect."""
     return address.startswith(f"{LOOPBACK}:")
 
@@ -177,7 +181,7 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     Raises:
         ConfigurationError: It is not a valid configuration.
     """
-    root = _Object(file, "", _parse_json(text, file))
+    root = _JsonObject(file, "", _parse_json(text, file))
     cluster = root.text("cluster")
     nodes = root.section("nodes")
     addresses = {
@@ -186,17 +190,17 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     if not addresses:
         nodes.fail("", "must name at least one node")
     gateway = root.section("gateway").address() if root.has("gateway") else None
-    timing = _timing(root.section("timing")) if root.has("timing") else {}
-    topology = _topology(root.section("topology")) if root.has("topology") else {}
-    members = _members(root, addresses) if root.has("members") else None
-    root.done()
-    parts = {f"nodes.{node}": address for node, address in addresses.items()}
-    parts |= {} if gateway is None else {"gateway": gateway}
-    _check_addresses(file, parts)
+    timing = _parse_timing(root.section("timing")) if root.has("timing") else {}
+    topology = _parse_topology(root.section("topology")) if root.has("topology") else {}
+    members = _parse_members(root, addresses) if root.has("members") else None
+    root.reject_unknown_fields()
+    addresses_by_path = {f"nodes.{node}": address for node, address in addresses.items()}
+    addresses_by_path |= {} if gateway is None else {"gateway": gateway}
+    _check_addresses(file, addresses_by_path)
     return Configuration(file, cluster, addresses, gateway, timing, members, topology)
 
 
-class _Object:
+class _JsonObject:
     """A JSON object at ``path`` in the file, read field by field.
 
     Each method that reads a field raises ``ConfigurationError`` if the field is missing or wrong.
@@ -206,16 +210,16 @@ class _Object:
         self._file = file
         self._path = path
         if not isinstance(value, dict):
-            self.fail("", f"must be an object, but is {_kind(value)}")
+            self.fail("", f"must be an object, but is {_describe_value(value)}")
         self._fields: dict[str, Any] = value
         self._unread = dict(value)
-        self._asked: dict[str, None] = {}
+        self._known_fields: dict[str, None] = {}
 
     def fail(self, name: str, problem: str) -> NoReturn:
         raise ConfigurationError(self._file, self._join(name), problem)
 
     def has(self, name: str) -> bool:
-        self._asked[name] = None
+        self._known_fields[name] = None
         return name in self._fields
 
     def names(self) -> Iterator[str]:
@@ -226,28 +230,28 @@ class _Object:
             self.fail(name, "a name can only have letters, digits, dots, dashes and underscores")
         return name
 
-    def section(self, name: str) -> _Object:
-        return _Object(self._file, self._join(name), self._value(name))
+    def section(self, name: str) -> _JsonObject:
+        return _JsonObject(self._file, self._join(name), self._value(name))
 
     def text(self, name: str) -> str:
         value = self._value(name)
         if not isinstance(value, str) or not value:
-            self.fail(name, f"must be a string that is not empty, but is {_kind(value)}")
+            self.fail(name, f"must be a string that is not empty, but is {_describe_value(value)}")
         return value
 
     def texts(self, name: str) -> tuple[str, ...]:
         value = self._value(name)
         if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-            self.fail(name, f"must be a list of strings, but is {_kind(value)}")
+            self.fail(name, f"must be a list of strings, but is {_describe_value(value)}")
         return tuple(value)
 
-    def natural(self, name: str) -> int:
+    def non_negative_int(self, name: str) -> int:
         value = self._value(name)
         if not isinstance(value, int) or isinstance(value, bool) or value < 0:
-            self.fail(name, f"must be a whole number, 0 or more, but is {_kind(value)}")
+            self.fail(name, f"must be a whole number, 0 or more, but is {_describe_value(value)}")
         return value
 
-    def word(self, name: str, known: Collection[str]) -> str:
+    def choice(self, name: str, known: Collection[str]) -> str:
         text = self.text(name)
         if text not in known:
             self.fail(name, not_one_of(text, known))
@@ -256,22 +260,22 @@ class _Object:
     def address(self) -> str:
         """Return the field ``address`` as host:port.
 
-        Read all other fields first: this method also calls ``done``, which rejects unread fields.
+        Read all other fields first: this method also calls ``reject_unknown_fields``, which rejects unread fields.
         """
         text = self.text("address")
-        self.done()
+        self.reject_unknown_fields()
         matched = _ADDRESS.fullmatch(text)
         if matched is None or int(matched[2]) > _PORT_MAX:
             self.fail("address", f"must be host:port, but is {text!r}")
         return f"{matched[1].lower()}:{int(matched[2])}"
 
-    def done(self) -> None:
+    def reject_unknown_fields(self) -> None:
         """Raise ``ConfigurationError`` for unknown fields: those that no method has read."""
         for name in self._unread:
-            self.fail(name, f"unknown field; {choose_from(name, self._asked)}")
+            self.fail(name, f"unknown field; {suggest_choices(name, self._known_fields)}")
 
     def _value(self, name: str) -> Any:
-        self._asked[name] = None
+        self._known_fields[name] = None
         if name not in self._fields:
             self.fail(name, "is missing")
         self._unread.pop(name, None)
@@ -298,7 +302,7 @@ def _parse_json(text: str, file: Path) -> object:
     return parsed
 
 
-def _members(root: _Object, addresses: Mapping[NodeId, str]) -> tuple[NodeId, ...]:
+def _parse_members(root: _JsonObject, addresses: Mapping[NodeId, str]) -> tuple[NodeId, ...]:
     members = tuple(map(NodeId, root.texts("members")))
     for member in members:
         if member not in addresses:
@@ -308,39 +312,41 @@ def _members(root: _Object, addresses: Mapping[NodeId, str]) -> tuple[NodeId, ..
     return members
 
 
-def _timing(section: _Object) -> dict[str, int]:
+def _parse_timing(section: _JsonObject) -> dict[str, int]:
     known = [*(f"{name}_ms" for name in _TIMING_MS), *_TIMING_COUNTS]
-    timing = {name: section.natural(name) for name in known if section.has(name)}
-    section.done()
+    timing = {name: section.non_negative_int(name) for name in known if section.has(name)}
+    section.reject_unknown_fields()
     return timing
 
 
-def _topology(section: _Object) -> dict[str, int | str]:
+def _parse_topology(section: _JsonObject) -> dict[str, int | str]:
     topology: dict[str, int | str] = {}
-    for name, words in _TOPOLOGY_WORDS.items():
+    for name, enum_type in _TOPOLOGY_ENUMS.items():
         if section.has(name):
-            topology[name] = section.word(name, [word.value for word in words])
-    topology |= {name: section.natural(name) for name in _TOPOLOGY_COUNTS if section.has(name)}
-    section.done()
+            topology[name] = section.choice(name, [member.value for member in enum_type])
+    topology |= {
+        name: section.non_negative_int(name) for name in _TOPOLOGY_COUNTS if section.has(name)
+    }
+    section.reject_unknown_fields()
     return topology
 
 
-def _check_addresses(file: Path, places: Mapping[str, str]) -> None:
+def _check_addresses(file: Path, addresses: Mapping[str, str]) -> None:
     """Refuse an address that is used twice, or is not on loopback."""
     taken: dict[str, str] = {}
-    for place, address in places.items():
-        if not is_allowed(address):
+    for path, address in addresses.items():
+        if not is_loopback(address):
             problem = f"must be on {LOOPBACK}, but is {address!r}"
-            raise ConfigurationError(file, f"{place}.address", problem)
+            raise ConfigurationError(file, f"{path}.address", problem)
         if address.endswith(":0"):
             continue
         if address in taken:
             problem = f"{address} is already the address of {taken[address]}"
-            raise ConfigurationError(file, f"{place}.address", problem)
-        taken[address] = place
+            raise ConfigurationError(file, f"{path}.address", problem)
+        taken[address] = path
 
 
-def _kind(value: object) -> str:
+def _describe_value(value: object) -> str:
     match value:
         case None:
             return "null"

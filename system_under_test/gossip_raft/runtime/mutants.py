@@ -18,8 +18,8 @@ from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallTimedOut,
-    Ending,
     Execute,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Message, PulledEntries, ReadKeys
@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.service import Gatewa
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import CONNECT_TIMEOUT_S, Connections
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage
 
-Part = TypeVar("Part", bound=Codec | FileStorage | Connections | GatewayService)
+Component = TypeVar("Component", bound=Codec | FileStorage | Connections | GatewayService)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,13 +41,13 @@ class RuntimeMutant:
 
     Attributes:
         summary: The wrong behavior, in one sentence.
-        part: The class that has the bug; it takes the place of its base class.
+        component: The class that has the bug; it takes the place of its base class.
         faults, nodes, workload, settings: The options of a live run that is likely to show the bug;
             ``settings`` are those of ``--set``.
     """
 
     summary: str
-    part: type[Codec | FileStorage | Connections | GatewayService]
+    component: type[Codec | FileStorage | Connections | GatewayService]
     faults: tuple[str, ...]
     nodes: int = 3
     workload: str = "register"
@@ -61,11 +61,11 @@ class RuntimeMutant:
         return f"--nodes {self.nodes} --workload {self.workload} --faults {faults}{settings}"
 
 
-def with_bug(correct: type[Part], bug: str | None) -> type[Part]:
+def with_bug(correct: type[Component], bug: str | None) -> type[Component]:
     """Return the subclass of ``correct`` that has ``bug``, or ``correct`` if there is none."""
     mutant = None if bug is None else RUNTIME_CATALOGUE.get(bug)
-    if mutant is not None and issubclass(mutant.part, correct):
-        return mutant.part
+    if mutant is not None and issubclass(mutant.component, correct):
+        return mutant.component
     return correct
 
 
@@ -99,7 +99,7 @@ class ForgetsOffset(FileStorage):
         has_run = self._directory.wal.exists()
         state = super().load()
         if has_run:
-            self._end = 0
+            self._end_offset = 0
         return state
 
 
@@ -113,15 +113,15 @@ class SnapshotNotSynced(FileStorage):
     Revealed by: a node that cannot start.
     """
 
-    def _put_in_place(self, path: Path, data: bytes) -> int:
+    def _write_atomically(self, path: Path, data: bytes) -> int:
         if not is_snapshot(path):
-            return super()._put_in_place(path, data)
-        new = path.with_name(f"{path.name}.tmp")
-        file = self._open_new(new)
-        self._write_all(file, data)
-        self._files.rename(new, path)
+            return super()._write_atomically(path, data)
+        temp_path = path.with_name(f"{path.name}.tmp")
+        fd = self._open_new(temp_path)
+        self._write_all(fd, data)
+        self._files.rename(temp_path, path)
         self._files.sync_directory(path.parent)
-        return file
+        return fd
 
 
 class SlowMeansUnsent(Connections):
@@ -133,10 +133,10 @@ class SlowMeansUnsent(Connections):
     Revealed by: a failed write that took effect.
     """
 
-    async def ask(self, message: Message, timeout_s: float) -> Message:
+    async def request(self, message: Message, timeout_s: float) -> Message:
         try:
             async with asyncio.timeout(min(CONNECT_TIMEOUT_S, timeout_s / 2)):
-                return await super().ask(message, timeout_s)
+                return await super().request(message, timeout_s)
         except TimeoutError as error:
             raise NotConnected(f"{message.target} cannot be reached") from error
 
@@ -150,41 +150,41 @@ class RetriesAsNew(GatewayService):
     Revealed by: an entry that is in the log twice.
     """
 
-    async def execute(self, request: Execute | ReadKeys) -> Ending:
-        ending = await super().execute(request)
-        if isinstance(ending, CallTimedOut):
-            again = await super().execute(request)
-            if isinstance(again, CallAnswered):
-                return again
-        return ending
+    async def execute(self, request: Execute | ReadKeys) -> CallOutcome:
+        outcome = await super().execute(request)
+        if isinstance(outcome, CallTimedOut):
+            retry = await super().execute(request)
+            if isinstance(retry, CallAnswered):
+                return retry
+        return outcome
 
 
 RUNTIME_CATALOGUE: Final[Mapping[str, RuntimeMutant]] = MappingProxyType(
     {
         "codec-swaps-positions": RuntimeMutant(
             summary="The codec exchanges a source's last position and its commit point.",
-            part=SwapsPositions,
+            component=SwapsPositions,
             faults=("partition:halves",),
             nodes=5,
         ),
         "wal-forgets-offset": RuntimeMutant(
             summary="Records that are written after a restart have wrong checksums.",
-            part=ForgetsOffset,
+            component=ForgetsOffset,
             faults=("kill:loop",),
         ),
         "snapshot-not-synced": RuntimeMutant(
             summary="A snapshot file is renamed into place without a sync.",
-            part=SnapshotNotSynced,
+            component=SnapshotNotSynced,
             faults=("power",),
         ),
         "slow-means-unsent": RuntimeMutant(
             summary="A client counts a request whose answer is late as never sent.",
-            part=SlowMeansUnsent,
+            component=SlowMeansUnsent,
             faults=("calls:drop-reply",),
         ),
         "gateway-retries-as-new": RuntimeMutant(
             summary="The gateway repeats a write that timed out, in a new session.",
-            part=RetriesAsNew,
+            component=RetriesAsNew,
             faults=("partition:one-way",),
             workload="log",
             settings={"gateway": "true"},

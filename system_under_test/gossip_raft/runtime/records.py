@@ -27,24 +27,24 @@ class TraceRecorder:
     def __init__(
         self,
         file: Path,
-        now: Callable[[], int],
+        now_ns: Callable[[], int],
         on_error: Callable[[StorageError], None],
-        make_room: Callable[[], bool] = lambda: False,
+        free_space: Callable[[], bool] = lambda: False,
     ) -> None:
         """Open the trace.
 
-        ``make_room`` is called when the disk is full, and returns whether it freed any space.
+        ``free_space`` is called when the disk is full, and returns whether it freed any space.
 
         Raises:
             StorageError: The file cannot be opened.
         """
-        self._make_room = make_room
-        self._name = file
+        self._free_space = free_space
+        self._path = file
         self._on_error = on_error
-        self._now = now
+        self._now_ns = now_ns
         try:
-            self._file = os.open(file, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
-            _cut_unfinished_line(self._file)
+            self._fd = os.open(file, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
+            _truncate_partial_line(self._fd)
         except OSError as error:
             raise StorageError(f"{file}: {error.strerror}") from error
 
@@ -55,7 +55,7 @@ class TraceRecorder:
             StorageError: The disk is full or fails; ``on_error`` has been called. The node must
                 then not carry out the effects that the events describe.
         """
-        at = self._now()
+        at = self._now_ns()
         lines = _ENCODER.encode_lines([replace(event, at=at) for event in events])
         try:
             self._write(lines)
@@ -65,38 +65,38 @@ class TraceRecorder:
 
     def _write(self, lines: bytes) -> None:
         try:
-            written = os.write(self._file, lines)
+            written = os.write(self._fd, lines)
         except OSError as error:
-            if error.errno != errno.ENOSPC or not self._make_room():
-                raise StorageError(f"{self._name}: {error.strerror}") from error
+            if error.errno != errno.ENOSPC or not self._free_space():
+                raise StorageError(f"{self._path}: {error.strerror}") from error
             written = 0
         if written == len(lines):
             return
-        if written and not self._make_room():
+        if written and not self._free_space():
             raise StorageError(
-                f"{self._name}: the disk had room for only {written} of {len(lines)} bytes"
+                f"{self._path}: the disk had room for only {written} of {len(lines)} bytes"
             )
         self._write(lines[written:])
 
     def close(self) -> None:
-        os.close(self._file)
+        os.close(self._fd)
 
 
-def _cut_unfinished_line(file: int) -> None:
+def _truncate_partial_line(fd: int) -> None:
     """Cut off everything after the last newline.
 
     A node that is killed during a write can leave half a line, to which the next line would be
     appended. The cut is safe, because a node acts on an event only after it is fully written.
     """
-    end = os.fstat(file).st_size
-    block = 65536
+    end = os.fstat(fd).st_size
+    block_bytes = 65536
     position = end
     while position > 0:
-        start = max(0, position - block)
-        newline = os.pread(file, position - start, start).rfind(b"\n")
+        start = max(0, position - block_bytes)
+        newline = os.pread(fd, position - start, start).rfind(b"\n")
         if newline >= 0:
             position = start + newline + 1
             break
         position = start
     if position != end:
-        os.ftruncate(file, position)
+        os.ftruncate(fd, position)

@@ -14,7 +14,7 @@ from hearsay.system_under_test.gossip_raft.runtime.clock import monotonic_now
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 
 
-class JsonLines(logging.Formatter):
+class JsonFormatter(logging.Formatter):
     """Formats a log record as ``{"level": ..., "logger": ..., "message": ..., ...}``.
 
     Each line also has ``time`` (wall-clock time) and ``at`` (monotonic nanoseconds, as in traces).
@@ -42,7 +42,7 @@ class JsonLines(logging.Formatter):
 def log_problems_to_stderr() -> None:
     """Write warnings and errors to stderr as JSON lines; our parent process collects them."""
     handler = logging.StreamHandler()
-    handler.setFormatter(JsonLines())
+    handler.setFormatter(JsonFormatter())
     logging.basicConfig(level=logging.WARNING, handlers=[handler], force=True)
 
 
@@ -56,7 +56,7 @@ def log_to(file: Path) -> None:
         handler = logging.FileHandler(file, encoding="utf-8")
     except OSError as error:
         raise StorageError(f"{file}: {error.strerror}") from error
-    handler.setFormatter(JsonLines())
+    handler.setFormatter(JsonFormatter())
     logging.basicConfig(level=logging.INFO, handlers=[handler], force=True)
 
 

@@ -20,8 +20,8 @@ from typing import Final, Protocol
 
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
-STEEPNESS: Final = 4
-"""The exponent in ``delay = delay_max_ns * rank ** STEEPNESS``.
+DELAY_EXPONENT: Final = 4
+"""The exponent in ``delay = delay_max_ns * rank ** DELAY_EXPONENT``.
 
 A link's rank runs from 0 (highest priority) to 1 (lowest). With the exponent 4, only about a sixth
 of the links get more than half the maximum delay.
@@ -46,13 +46,13 @@ class PriorityOptions:
     until_ns: int
 
 
-class Delayed(Protocol):
-    """A link that can be delayed; each message takes at least ``base`` nanoseconds."""
+class DelayableLink(Protocol):
+    """A link that can be delayed; each message takes at least ``latency_ns`` nanoseconds."""
 
-    base: int
+    latency_ns: int
 
 
-class Priorities:
+class PriorityDelays:
     """Gives links random priorities that change over time, and delays low-priority links most.
 
     The constructor takes the links in groups, in any order. The links of a group share a priority.
@@ -63,36 +63,36 @@ class Priorities:
         scheduler: Scheduler,
         rng: random.Random,
         options: PriorityOptions,
-        ranked: Sequence[Sequence[Delayed]],
+        groups: Sequence[Sequence[DelayableLink]],
     ) -> None:
         self._delay_max_ns = options.delay_max_ns
         # The list is ordered from highest to lowest priority.
-        self._ranked = rng.sample(ranked, len(ranked))
-        self._usual = [(link, link.base) for links in ranked for link in links]
+        self._ranked = rng.sample(groups, len(groups))
+        self._base_latencies_ns = [(link, link.latency_ns) for links in groups for link in links]
         self._set_delays()
         for _ in range(options.changes):
-            time = rng.randrange(options.until_ns)
-            links = rng.choice(ranked)
-            scheduler.at(time, self._demote, links)
-        scheduler.at(options.until_ns, self._lift)
+            time_ns = rng.randrange(options.until_ns)
+            links = rng.choice(groups)
+            scheduler.call_at(time_ns, self._demote, links)
+        scheduler.call_at(options.until_ns, self._lift)
 
-    def _demote(self, links: Sequence[Delayed]) -> None:
+    def _demote(self, links: Sequence[DelayableLink]) -> None:
         self._ranked = [*(other for other in self._ranked if other is not links), links]
         self._set_delays()
 
     def _set_delays(self) -> None:
         delays = {
-            id(link): self._delay_of(rank)
+            id(link): self._delay_ns(rank)
             for rank, links in enumerate(self._ranked)
             for link in links
         }
-        for link, base in self._usual:
-            link.base = base + delays[id(link)]
+        for link, base_ns in self._base_latencies_ns:
+            link.latency_ns = base_ns + delays[id(link)]
 
-    def _delay_of(self, rank: int) -> int:
-        share: float = (rank / max(1, len(self._ranked) - 1)) ** STEEPNESS
+    def _delay_ns(self, rank: int) -> int:
+        share: float = (rank / max(1, len(self._ranked) - 1)) ** DELAY_EXPONENT
         return int(self._delay_max_ns * share)
 
     def _lift(self, _: object) -> None:
-        for link, base in self._usual:
-            link.base = base
+        for link, base_ns in self._base_latencies_ns:
+            link.latency_ns = base_ns

@@ -11,7 +11,8 @@ from typing import Final, assert_never
 from hearsay.base.names import MS
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Distribution,
     Flapping,
@@ -20,7 +21,6 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
@@ -87,7 +87,7 @@ def wire_bytes(message: Message) -> int:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class MessageOdds:
+class LinkNoise:
     """The probabilities of what happens to each message on a link.
 
     Attributes:
@@ -103,11 +103,11 @@ class MessageOdds:
     straggle_max_ns: int = 500 * MS
 
     @property
-    def is_fair(self) -> bool:
+    def is_zero(self) -> bool:
         return not (self.loss or self.duplication or self.straggling)
 
 
-FAIR: Final = MessageOdds()
+NO_NOISE: Final = LinkNoise()
 
 
 class Impairment:
@@ -117,41 +117,41 @@ class Impairment:
     and delay), and the first ``Slow`` whose delay is uniformly distributed.
 
     Attributes:
-        slow: Further delays, each of which is drawn again for every message.
-        bytes_per_s, free_at: The bandwidth (0 if unlimited), and the time at which the link will
+        delays: Further delays, each of which is drawn again for every message.
+        bytes_per_s, free_at_ns: The bandwidth (0 if unlimited), and the time at which the link will
             have sent everything queued.
         refuses: True if all requests are refused.
         connections_max, admitted: The limit on connected senders, and the senders connected now.
-        deserted: The senders whose requests are lost, as their connections are half-open.
+        half_open: The senders whose requests are lost, as their connections are half-open.
         slow_close_ns: The extra time until a peer learns that a connection was closed.
-        meddled: The conditions that drop, delay, repeat, reorder or fail single calls.
-        waiting: Requests that are held back until a later request overtakes them.
+        rpc_faults: The conditions that drop, delay, repeat, reorder or fail single calls.
+        reorder_queue: Requests that are held back until a later request overtakes them.
     """
 
     __slots__ = (
         "admitted",
         "bytes_per_s",
         "connections_max",
-        "deserted",
-        "free_at",
-        "meddled",
+        "delays",
+        "free_at_ns",
+        "half_open",
         "refuses",
-        "slow",
+        "reorder_queue",
+        "rpc_faults",
         "slow_close_ns",
-        "waiting",
     )
 
     def __init__(self) -> None:
-        self.slow: tuple[Slow, ...] = ()
+        self.delays: tuple[Slow, ...] = ()
         self.bytes_per_s = 0
-        self.free_at = 0
+        self.free_at_ns = 0
         self.refuses = False
         self.connections_max: int | None = None
         self.admitted: dict[str, None] = {}
-        self.deserted: frozenset[str] = frozenset()
+        self.half_open: frozenset[str] = frozenset()
         self.slow_close_ns = 0
-        self.meddled: tuple[RpcFault, ...] = ()
-        self.waiting: list[Message] = []
+        self.rpc_faults: tuple[RpcFault, ...] = ()
+        self.reorder_queue: list[Message] = []
 
     def admits(self, source: str) -> bool:
         """Return whether the link accepts a request from ``source``.
@@ -170,44 +170,44 @@ class Impairment:
 class Route:
     """The current state of one directed link: its latency, conditions and counters.
 
-    ``is_plain`` means that no fault applies, so a message only has its normal latency.
-    ``is_watched`` means that replies on this link may be dropped, because the link that carries
+    ``is_healthy`` means that no fault applies, so a message only has its normal latency.
+    ``may_drop_replies`` means that replies on this link may be dropped, because the link that carries
     their requests has a ``DROP_REPLY`` fault.
     """
 
     __slots__ = (
-        "_own_weather",
-        "base",
+        "_default_noise",
         "bursting",
         "conditions",
+        "counters",
         "cut",
         "deliver",
-        "did",
-        "extra",
-        "extra_jitter",
-        "faults",
+        "extra_jitter_ns",
+        "extra_latency_ns",
+        "generation",
         "impairment",
-        "is_plain",
-        "is_watched",
-        "spread",
-        "weather",
+        "is_healthy",
+        "jitter_ns",
+        "latency_ns",
+        "may_drop_replies",
+        "noise",
     )
 
-    def __init__(self, base: int, spread: int, weather: MessageOdds, deliver: Deliver) -> None:
-        self.base = base
-        self.spread = spread
+    def __init__(self, latency_ns: int, jitter_ns: int, noise: LinkNoise, deliver: Deliver) -> None:
+        self.latency_ns = latency_ns
+        self.jitter_ns = jitter_ns
         self.deliver = deliver
         self.conditions: list[Condition] = []
-        self.did: Counter[str] = Counter()
-        self.faults = 0
-        self.bursting = self.is_watched = False
+        self.counters: Counter[str] = Counter()
+        self.generation = 0
+        self.bursting = self.may_drop_replies = False
         self.impairment: Impairment | None = None
-        self._own_weather = weather
-        self._set(())
+        self._default_noise = noise
+        self._recompute(())
 
     def arrive(self, message: Message) -> None:
         if self.cut:
-            self.did["dropped"] += 1
+            self.counters["dropped"] += 1
         else:
             self.deliver(message)
 
@@ -215,12 +215,12 @@ class Route:
         """Add ``condition`` to this link's active conditions.
 
         ``connected`` lists the senders that have a connection now. ``HalfOpen`` loses their
-        requests, and ``Crowded`` (a limit on connections) admits them first.
+        requests, and ``ConnectionLimit`` (a limit on connections) admits them first.
         """
         self.conditions.append(condition)
         if isinstance(condition, Cut):
-            self._end_burst()
-        self._set(connected)
+            self._cancel_burst()
+        self._recompute(connected)
 
     def lift(self, condition: Condition) -> list[Message]:
         """Undo one ``impose`` of ``condition``, which may have been imposed several times.
@@ -230,129 +230,132 @@ class Route:
         if condition not in self.conditions:
             return []
         self.conditions.remove(condition)
-        return self._relieve()
+        return self._recompute_after_lift()
 
     def clear(self) -> list[Message]:
         """Remove all conditions. Return the requests that were held back for reordering."""
         self.conditions.clear()
-        return self._relieve()
+        return self._recompute_after_lift()
 
-    def _relieve(self) -> list[Message]:
-        waiting = [] if self.impairment is None else self.impairment.waiting
-        self._end_burst()
-        self._set(())
+    def _recompute_after_lift(self) -> list[Message]:
+        waiting = [] if self.impairment is None else self.impairment.reorder_queue
+        self._cancel_burst()
+        self._recompute(())
         # Requests that keep waiting must not be returned, or they would arrive twice.
-        wait_on = self.impairment is not None and self.impairment.waiting is waiting
-        return [] if self.cut or wait_on else waiting
+        is_still_queued = self.impairment is not None and self.impairment.reorder_queue is waiting
+        return [] if self.cut or is_still_queued else waiting
 
-    def _end_burst(self) -> None:
-        self.faults += 1
+    def _cancel_burst(self) -> None:
+        self.generation += 1
         self.bursting = False
 
-    def _set(self, connected: Iterable[str]) -> None:
+    def _recompute(self, connected: Iterable[str]) -> None:
         """Compute from ``self.conditions`` how this link drops, delays and repeats messages."""
-        before = self.impairment
+        previous = self.impairment
         self.cut = self.bursting
-        self.extra = self.extra_jitter = 0
+        self.extra_latency_ns = self.extra_jitter_ns = 0
         lossy: list[Lossy] = []
         impairment = Impairment()
-        plain = True
+        is_unimpaired = True
         for condition in self.conditions:
             match condition:
                 case Cut():
                     self.cut = True
                 case Lossy():
                     lossy.append(condition)
-                case Slow(distribution=Distribution.UNIFORM) if not self.extra:
-                    self.extra, self.extra_jitter = condition.latency_ns, condition.jitter_ns
+                case Slow(distribution=Distribution.UNIFORM) if not self.extra_latency_ns:
+                    self.extra_latency_ns, self.extra_jitter_ns = (
+                        condition.latency_ns,
+                        condition.jitter_ns,
+                    )
                 case Flapping():
                     pass  # The network imposes and lifts cuts in turn.
-                case Splitting() | Severing():
+                case Splitting() | ConnectionCut():
                     pass  # The catalogue refuses them.
                 case _:
-                    plain = False
-                    _add(impairment, condition, before, connected)
-        self.weather = _together(lossy, self._own_weather)
-        self.impairment = None if plain else impairment
-        self.is_plain = (
-            plain
-            and not (self.cut or self.extra or lossy or self.is_watched)
-            and self.weather.is_fair
+                    is_unimpaired = False
+                    _add_condition(impairment, condition, previous, connected)
+        self.noise = _combine_noise(lossy, self._default_noise)
+        self.impairment = None if is_unimpaired else impairment
+        self.is_healthy = (
+            is_unimpaired
+            and not (self.cut or self.extra_latency_ns or lossy or self.may_drop_replies)
+            and self.noise.is_zero
         )
 
-    def watch(self, watched: bool) -> None:
+    def set_may_drop_replies(self, enabled: bool) -> None:
         """Note whether a ``DROP_REPLY`` fault is active that may drop replies on this link."""
-        self.is_watched = watched
-        self._set(())
+        self.may_drop_replies = enabled
+        self._recompute(())
 
     def begin_burst(self) -> None:
         """Lose all messages until ``end_burst``."""
         self.cut = self.bursting = True
-        self.is_plain = False
+        self.is_healthy = False
 
-    def end_burst(self, faults: int) -> None:
+    def end_burst(self, generation: int) -> None:
         """End a burst of losses when its timer fires, unless the timer is out of date.
 
         Imposing a cut or lifting a condition cancels any burst, and increments the counter
         ``self.faults``. The timer passes the count from when it was set, so it is out of date if
         the counts differ.
         """
-        if self.faults == faults:
+        if self.generation == generation:
             self.bursting = False
-            self._set(())
+            self._recompute(())
 
 
-def _add(
+def _add_condition(
     impairment: Impairment,
-    condition: Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | RpcFault,
-    before: Impairment | None,
+    condition: Refusing | Slow | Throttled | HalfOpen | SlowClose | ConnectionLimit | RpcFault,
+    previous: Impairment | None,
     connected: Iterable[str],
 ) -> None:
     """Add ``condition`` to ``impairment``, the combined effect of the conditions on a link.
 
     Whenever a link's conditions change, its impairment is built anew, and ongoing state is copied
-    from the old one, ``before``. For example, a connection limit (``Crowded``) keeps the senders
-    that it has admitted. A new ``Crowded`` or ``HalfOpen`` starts from ``connected``, the senders
+    from the old one, ``previous``. For example, a connection limit (``ConnectionLimit``) keeps the senders
+    that it has admitted. A new ``ConnectionLimit`` or ``HalfOpen`` starts from ``connected``, the senders
     that have a connection now.
     """
     match condition:
         case Refusing():
             impairment.refuses = True
         case Slow():
-            impairment.slow += (condition,)
+            impairment.delays += (condition,)
         case Throttled(bytes_per_s=rate):
             impairment.bytes_per_s = min(impairment.bytes_per_s or rate, rate)
-            impairment.free_at = 0 if before is None else before.free_at
+            impairment.free_at_ns = 0 if previous is None else previous.free_at_ns
         case HalfOpen():
-            known = frozenset[str]() if before is None else before.deserted
-            impairment.deserted = known or frozenset(connected)
+            half_open = frozenset[str]() if previous is None else previous.half_open
+            impairment.half_open = half_open or frozenset(connected)
         case SlowClose(latency_ns=latency_ns):
             impairment.slow_close_ns += latency_ns
-        case Crowded(connections_max=most):
-            fresh = before is None or before.connections_max is None
-            admitted = connected if fresh or before is None else before.admitted
-            most = min(most, impairment.connections_max or most)
-            impairment.connections_max = most
-            impairment.admitted = dict.fromkeys(list(admitted)[:most])
+        case ConnectionLimit(connections_max=limit):
+            fresh = previous is None or previous.connections_max is None
+            admitted = connected if fresh or previous is None else previous.admitted
+            limit = min(limit, impairment.connections_max or limit)
+            impairment.connections_max = limit
+            impairment.admitted = dict.fromkeys(list(admitted)[:limit])
         case RpcFault():
-            impairment.meddled += (condition,)
-            if before is not None and condition.how is RpcFaultKind.REORDER:
-                impairment.waiting = before.waiting
+            impairment.rpc_faults += (condition,)
+            if previous is not None and condition.how is RpcFaultKind.REORDER:
+                impairment.reorder_queue = previous.reorder_queue
         case _:
             assert_never(condition)
 
 
-def _together(imposed: list[Lossy], own: MessageOdds) -> MessageOdds:
+def _combine_noise(imposed: list[Lossy], default: LinkNoise) -> LinkNoise:
     """Merge the loss, duplication and delay probabilities of several ``Lossy`` conditions.
 
-    If none is imposed, return ``own``, the link's default probabilities.
+    If none is imposed, return ``default``, the link's default probabilities.
     """
     if not imposed:
-        return own
+        return default
     if len(imposed) == 1:  # The formula below would add rounding errors.
         (one,) = imposed
-        return MessageOdds(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
-    return MessageOdds(
+        return LinkNoise(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
+    return LinkNoise(
         loss=1 - math.prod(1 - lossy.loss for lossy in imposed),
         duplication=1 - math.prod(1 - lossy.duplication for lossy in imposed),
         straggling=1 - math.prod(1 - lossy.straggling for lossy in imposed),

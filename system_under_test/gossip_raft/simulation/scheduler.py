@@ -12,90 +12,90 @@ from typing import Any, Final, TypeAlias
 
 from hearsay.base.names import Nanos
 
-Act: TypeAlias = Callable[[Any], None]
+Callback: TypeAlias = Callable[[Any], None]
 
 FOREVER: Final = Nanos(2**63 - 1)
 
 
-class Goal:
-    """A stop flag: ``Scheduler.run`` returns once an event has set ``is_reached``."""
+class StopFlag:
+    """A stop flag: ``Scheduler.run`` returns once an event has set ``is_set``."""
 
-    __slots__ = ("is_reached",)
+    __slots__ = ("is_set",)
 
     def __init__(self) -> None:
-        self.is_reached = False
+        self.is_set = False
 
 
 class Scheduler:
     """The event queue of a simulation; ``now`` is the true virtual time in nanoseconds."""
 
-    __slots__ = ("_heap", "_planned", "now")
+    __slots__ = ("_heap", "_sequence", "now")
 
     def __init__(self) -> None:
         self.now = Nanos(0)
-        self._heap: list[tuple[Any, int, Act, Any]] = []
-        self._planned = 0
+        self._heap: list[tuple[Any, int, Callback, Any]] = []
+        self._sequence = 0
 
     @property
-    def events(self) -> int:
+    def events_run(self) -> int:
         """Return how many events have been executed so far."""
-        return self._planned - len(self._heap)
+        return self._sequence - len(self._heap)
 
-    def at(self, time: int, act: Act, argument: Any = None) -> None:
-        """Arrange for ``act(argument)`` to be called at ``time``, which must not be in the past."""
-        assert time >= self.now, f"cannot schedule at {time}: the time is already {self.now}"
-        self._planned += 1
-        heappush(self._heap, (time, self._planned, act, argument))
+    def call_at(self, time_ns: int, callback: Callback, argument: Any = None) -> None:
+        """Arrange for ``callback(argument)`` to be called at ``time_ns``, which must not be in the past."""
+        assert time_ns >= self.now, f"cannot schedule at {time_ns}: the time is already {self.now}"
+        self._sequence += 1
+        heappush(self._heap, (time_ns, self._sequence, callback, argument))
 
-    def run(self, goal: Goal, until: int = FOREVER) -> None:
-        """Run events in order until ``goal`` is reached, but none that is due after ``until``.
+    def run(self, stop: StopFlag, until_ns: int = FOREVER) -> None:
+        """Run events in order until ``stop`` is reached, but none that is due after ``until_ns``.
 
         An event may call this, too: the nested call runs further events before that event returns.
         """
         heap = self._heap
-        while not goal.is_reached:
-            if not heap or heap[0][0] > until:
-                if until != FOREVER:
-                    self.now = Nanos(max(self.now, until))
+        while not stop.is_set:
+            if not heap or heap[0][0] > until_ns:
+                if until_ns != FOREVER:
+                    self.now = Nanos(max(self.now, until_ns))
                 return
-            self.now, _, act, argument = heappop(heap)
-            act(argument)
+            self.now, _, callback, argument = heappop(heap)
+            callback(argument)
 
-    def run_for(self, duration: int) -> None:
-        """Run all events that are due within ``duration`` nanoseconds."""
-        self.run(Goal(), self.now + duration)
+    def run_for(self, duration_ns: int) -> None:
+        """Run all events that are due within ``duration_ns`` nanoseconds."""
+        self.run(StopFlag(), self.now + duration_ns)
 
 
 class Timer:
     """A one-shot timer that can be moved or canceled. Moving it to a later time is cheap."""
 
-    __slots__ = ("_act", "_due", "_planned_at", "_scheduler")
+    __slots__ = ("_callback", "_due_ns", "_scheduled_ns", "_scheduler")
 
-    def __init__(self, scheduler: Scheduler, act: Callable[[], None]) -> None:
+    def __init__(self, scheduler: Scheduler, callback: Callable[[], None]) -> None:
         self._scheduler = scheduler
-        self._act = act
-        self._due: int = FOREVER
+        self._callback = callback
+        self._due_ns: int = FOREVER
         # This is the time of our earliest wake-up in the scheduler's heap; later ones are ignored.
         # When it comes, ``_wake`` checks whether the timer is really due.
-        self._planned_at: int = FOREVER
+        self._scheduled_ns: int = FOREVER
 
-    def set(self, time: int) -> None:
-        """Set the timer to fire at ``time``, replacing any earlier setting."""
-        self._due = time
-        if time < self._planned_at:
-            self._planned_at = time
-            self._scheduler.at(max(time, self._scheduler.now), self._wake, time)
+    def set(self, time_ns: int) -> None:
+        """Set the timer to fire at ``time_ns``, replacing any earlier setting."""
+        self._due_ns = time_ns
+        if time_ns < self._scheduled_ns:
+            self._scheduled_ns = time_ns
+            self._scheduler.call_at(max(time_ns, self._scheduler.now), self._wake, time_ns)
 
     def cancel(self) -> None:
-        self._due = FOREVER
+        self._due_ns = FOREVER
 
-    def _wake(self, planned_at: int) -> None:
-        if planned_at != self._planned_at:
+    def _wake(self, scheduled_ns: int) -> None:
+        if scheduled_ns != self._scheduled_ns:
             return  # An earlier wake-up was planned since.
-        self._planned_at = FOREVER
-        if self._due > self._scheduler.now:
-            if self._due != FOREVER:
-                self.set(self._due)
+        self._scheduled_ns = FOREVER
+        if self._due_ns > self._scheduler.now:
+            if self._due_ns != FOREVER:
+                self.set(self._due_ns)
             return
-        self._due = FOREVER
-        self._act()
+        self._due_ns = FOREVER
+        self._callback()

@@ -15,9 +15,9 @@ from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     Owner,
     Record,
     SnapshotName,
-    anew,
-    disk_lost,
     recover,
+    rewritten_records,
+    state_after_disk_loss,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -33,8 +33,8 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
-REBUILT: Final = 1_000_000
-"""A node whose disk is rebuilt for the n-th time gets the incarnation ``n * REBUILT``.
+INCARNATIONS_PER_REBUILD: Final = 1_000_000
+"""A node whose disk is rebuilt for the n-th time gets the incarnation ``n * INCARNATIONS_PER_REBUILD``.
 
 No node restarts this many times, so the new incarnation exceeds all earlier ones.
 """
@@ -84,17 +84,17 @@ class SimulatedDisk:
         self._hard = HardState()
         self._log: list[Entry] = []
         self._base = ORIGIN
-        self._writing: Persist | None = None
-        self._writes = 0
-        self._rebuilt = 0
+        self._pending_write: Persist | None = None
+        self._write_id = 0
+        self._rebuild_count = 0
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """The active conditions, each with the value of ``_hindered`` when it was imposed.
+        """The active conditions, each with the value of ``_affected_writes`` when it was imposed.
 
         ``lift`` subtracts that value to report how many writes were slowed or failed meanwhile.
         """
-        self._hindered = 0
+        self._affected_writes = 0
         self._slow_ns = 0
         self._is_read_only = False
         self._fails_next_sync = False
@@ -108,14 +108,18 @@ class SimulatedDisk:
         An unfinished last record is cut off. After any other damage the disk is emptied and marked
         as lost, so that the node recovers its data from the other nodes.
         """
-        assert self._writing is None, "a write from before the node's restart is still under way"
+        assert self._pending_write is None, (
+            "a write from before the node's restart is still under way"
+        )
         problem = "the last record was incomplete" if self._is_torn else ""
         try:
-            state = self._recovered()
+            state = self._recover()
         except DamagedLog as damaged:
-            self._rebuilt += 1
-            state = disk_lost(Incarnation(self._rebuilt * REBUILT))
-            self._records = list(anew(self._owner, state, None))
+            self._rebuild_count += 1
+            state = state_after_disk_loss(
+                Incarnation(self._rebuild_count * INCARNATIONS_PER_REBUILD)
+            )
+            self._records = list(rewritten_records(self._owner, state, None))
             self._snapshot = None
             problem = f"damage at log record {damaged}; the node is rebuilt from the other nodes"
         self._is_torn = self._is_lost = self._snapshot_is_damaged = False
@@ -124,55 +128,55 @@ class SimulatedDisk:
 
     def load(self) -> DurableState:
         """Return the content of the disk, which must be open."""
-        return self._recovered()
+        return self._recover()
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        """Start writing one record, and invoke the callback ``durable`` once it is synced.
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        """Start writing one record, and invoke the callback ``on_durable`` once it is synced.
 
         Raises:
             SyncFailed: The disk is read-only, or its sync fails.
         """
-        assert self._writing is None, "the host persists one thing at a time"
+        assert self._pending_write is None, "the host persists one thing at a time"
         if self._is_read_only or self._fails_next_sync:
             self._fail(persist)
-        self._writing = persist
-        self._writes += 1
+        self._pending_write = persist
+        self._write_id += 1
         options, scheduler = self._options, self._scheduler
-        span = options.sync_max_ns - options.sync_min_ns
-        draw = self._random()
-        latency = options.sync_min_ns + int(span * draw) + self._slow_ns
-        self._hindered += self._slow_ns > 0
-        if draw < options.hiccup:
-            latency += int(options.hiccup_max_ns * self._random())
-        scheduler.at(scheduler.now + latency, self._sync, (self._writes, durable))
+        span_ns = options.sync_max_ns - options.sync_min_ns
+        sample = self._random()
+        latency_ns = options.sync_min_ns + int(span_ns * sample) + self._slow_ns
+        self._affected_writes += self._slow_ns > 0
+        if sample < options.hiccup:
+            latency_ns += int(options.hiccup_max_ns * self._random())
+        scheduler.call_at(scheduler.now + latency_ns, self._sync, (self._write_id, on_durable))
 
-    def _sync(self, done: tuple[int, Callable[[], None]]) -> None:
-        write, durable = done
-        persist = self._writing
-        if write != self._writes or persist is None:
+    def _sync(self, completion: tuple[int, Callable[[], None]]) -> None:
+        write_id, on_durable = completion
+        persist = self._pending_write
+        if write_id != self._write_id or persist is None:
             return  # The process ended during the sync.
         if self.is_full and persist.entries:
             # Writes without entries are small, and fit into the space that nodes reserve
             # (the ballast).
-            self._hindered += 1
-            self._scheduler.at(self._scheduler.now + RETRY_NS, self._sync, done)
+            self._affected_writes += 1
+            self._scheduler.call_at(self._scheduler.now + RETRY_NS, self._sync, completion)
         else:
-            self._writing = None
-            self._keep(persist)
-            durable()
+            self._pending_write = None
+            self._make_durable(persist)
+            on_durable()
 
     def _fail(self, persist: Persist) -> NoReturn:
         self._fails_next_sync = False
-        self._hindered += 1
+        self._affected_writes += 1
         if self._is_read_only:
             raise SyncFailed("the disk is read-only")
         if self._random() < self._options.survives:
-            self._keep(persist)
+            self._make_durable(persist)
         else:
             self._records.append(None)
         raise SyncFailed("fdatasync failed")
 
-    def _keep(self, persist: Persist) -> None:
+    def _make_durable(self, persist: Persist) -> None:
         """Make ``persist`` durable; a snapshot or a compaction rewrites all records."""
         log = self._log
         if persist.truncate_from is not None:
@@ -191,42 +195,42 @@ class SimulatedDisk:
             self._snapshot_is_damaged = False
         name = None if self._snapshot is None else SnapshotName(self._snapshot.position.index, 0)
         state = DurableState(self._hard, tuple(log), base=self._base)
-        self._records = list(anew(self._owner, state, name))
+        self._records = list(rewritten_records(self._owner, state, name))
 
     # --- crashes and stops -----------------------------------------------------------------
 
-    def process_killed(self) -> None:
+    def on_process_kill(self) -> None:
         """Simulate a kill: the write under way survives whole, in part or not at all."""
-        self._end(self._options.survives)
+        self._crash(self._options.survives)
 
-    def power_lost(self, *, torn: bool = False) -> None:
+    def on_power_loss(self, *, torn: bool = False) -> None:
         """Simulate a power loss: the write under way is lost.
 
         The write may leave an incomplete record on disk, and always does if ``torn`` is set.
         """
-        if torn and self._writing is not None:
+        if torn and self._pending_write is not None:
             self._is_torn = True
-            self._writing = None
-        self._end(0.0)
+            self._pending_write = None
+        self._crash(0.0)
 
-    def _end(self, survives: float) -> None:
-        persist, self._writing = self._writing, None
-        self._writes += 1
+    def _crash(self, survival_probability: float) -> None:
+        persist, self._pending_write = self._pending_write, None
+        self._write_id += 1
         if self._records and self._records[-1] is None:
             del self._records[-1]
             self._is_torn = True
         if persist is None:
             return
-        draw = self._random()
-        if draw < survives:
-            self._keep(persist)
-        elif draw < survives + self._options.torn:
+        sample = self._random()
+        if sample < survival_probability:
+            self._make_durable(persist)
+        elif sample < survival_probability + self._options.torn:
             self._is_torn = True
 
     # --- faults ----------------------------------------------------------------------------
 
     @property
-    def is_sound(self) -> bool:
+    def is_intact(self) -> bool:
         """Return whether nothing that was durable is lost or damaged."""
         return not (self._is_lost or self._snapshot_is_damaged or None in self._records)
 
@@ -242,14 +246,14 @@ class SimulatedDisk:
                 "damaged nothing: a flip in the log's only record would pass for a torn write",
                 effect=False,
             )
-        at = int(self._random() * parts)
-        if at == len(self._records) - 1:
+        index = int(self._random() * parts)
+        if index == len(self._records) - 1:
             self._snapshot_is_damaged = True
             return Evidence("flipped a bit of the snapshot", effect=True)
-        self._records[at] = None
-        return Evidence(f"flipped a bit of log record {at} of {len(self._records)}", effect=True)
+        self._records[index] = None
+        return Evidence(f"flipped a bit of log record {index} of {len(self._records)}", effect=True)
 
-    def lose(self, *, unnoticed: bool = False) -> None:
+    def wipe(self, *, unnoticed: bool = False) -> None:
         """Delete everything. If ``unnoticed`` is true, the node cannot tell that it lost data."""
         self._records = []
         self._snapshot = None
@@ -260,42 +264,42 @@ class SimulatedDisk:
         self._is_torn = True
 
     def impose(self, condition: DiskCondition) -> None:
-        self._conditions.append((condition, self._hindered))
+        self._conditions.append((condition, self._affected_writes))
         self._fails_next_sync |= isinstance(condition, FailingSync)
-        self._settle()
+        self._apply_conditions()
 
     def lift(self, condition: DiskCondition) -> int:
         """Remove one occurrence of ``condition``, if there is any.
 
         Return how many writes were slowed or failed since it was imposed.
         """
-        for position, (held, before) in enumerate(self._conditions):
-            if held == condition:
+        for position, (active, before) in enumerate(self._conditions):
+            if active == condition:
                 del self._conditions[position]
-                self._fails_next_sync &= FailingSync() in self._held
-                self._settle()
-                return self._hindered - before
+                self._fails_next_sync &= FailingSync() in self._active_conditions
+                self._apply_conditions()
+                return self._affected_writes - before
         return 0
 
     def repair(self) -> None:
         """Remove all conditions; damaged or lost data stays that way."""
         self._conditions.clear()
         self._fails_next_sync = False
-        self._settle()
+        self._apply_conditions()
 
-    def _settle(self) -> None:
-        held = self._held
-        self._slow_ns = sum(c.latency_ns for c in held if isinstance(c, SlowToSync))
-        self._is_read_only = ReadOnly() in held
-        self.is_full = any(isinstance(condition, Full) for condition in held)
+    def _apply_conditions(self) -> None:
+        active = self._active_conditions
+        self._slow_ns = sum(c.latency_ns for c in active if isinstance(c, SlowToSync))
+        self._is_read_only = ReadOnly() in active
+        self.is_full = any(isinstance(condition, Full) for condition in active)
 
     @property
-    def _held(self) -> list[DiskCondition]:
+    def _active_conditions(self) -> list[DiskCondition]:
         return [condition for condition, _ in self._conditions]
 
     # --- records ---------------------------------------------------------------------------
 
-    def _recovered(self) -> DurableState:
+    def _recover(self) -> DurableState:
         """Cut off a torn tail and return the state that is left.
 
         Raises:
@@ -303,16 +307,16 @@ class SimulatedDisk:
         """
         if self._is_lost:
             raise DamagedLog(0, "the log is missing, but the node ran before")
-        recovered = recover(self._standing(), len(self._records))
-        del self._records[recovered.end :]
+        recovered = recover(self._read_records(), len(self._records))
+        del self._records[recovered.end_offset :]
         if recovered.owner is None:
             self._records.append(self._owner)
         snapshot = None if recovered.snapshot is None else self._snapshot
         if snapshot is not None and self._snapshot_is_damaged:
-            raise DamagedLog(recovered.end, "the snapshot is damaged: its checksum is wrong")
+            raise DamagedLog(recovered.end_offset, "the snapshot is damaged: its checksum is wrong")
         return replace(recovered.state, snapshot=snapshot)
 
-    def _standing(self) -> Iterator[tuple[int, Record | None]]:
+    def _read_records(self) -> Iterator[tuple[int, Record | None]]:
         yield from enumerate(self._records)
         if self._is_torn:
             yield len(self._records), None

@@ -19,13 +19,13 @@ POLLED = """
 FINAL = 100
 
 
-def check(story: str) -> Verdict:
+def check(narrative: str) -> Verdict:
     """Judge calls such as "a commit x 5, b list x 5", one after the other; "end" begins the last.
 
     A commit that ends in "?" is never answered, and one that ends in "!" is refused.
     """
     lines, time = [], 10
-    for process, words in enumerate(story.split(", "), start=10):
+    for process, words in enumerate(narrative.split(", "), start=10):
         time += 2
         match words.split():
             case ["end"]:

@@ -139,10 +139,10 @@ def judged(text: str) -> Verdict:
 
 @pytest.mark.parametrize("guarantee", WRONG)
 def test_a_broken_guarantee_is_found_and_explained(guarantee: str) -> None:
-    history, kind, said = WRONG[guarantee]
+    history, kind, message = WRONG[guarantee]
     verdict = judged(history)
     assert isinstance(verdict, Invalid)
-    assert [(found.kind, found.explanation) for found in verdict.anomalies] == [(kind, said)]
+    assert [(found.kind, found.explanation) for found in verdict.anomalies] == [(kind, message)]
     assert rule_broken_by(kind)
 
 

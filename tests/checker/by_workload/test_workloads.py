@@ -445,12 +445,12 @@ def simulated(
         plans.append((effect, number, process, invoked, free[process]))
     made: list[tuple[int, int, int, Call, Ok]] = []
     for _, number, process, invoked, completed in sorted(plans):
-        asked = call(number)
-        made.append((invoked, completed, process, asked, answer(asked)))
+        requested = call(number)
+        made.append((invoked, completed, process, requested, answer(requested)))
     made.sort(key=lambda op: op[:2])
     return History.of(
-        op_of(index, process, asked, outcome, (invoked, completed))
-        for index, (invoked, completed, process, asked, outcome) in enumerate(made)
+        op_of(index, process, requested, outcome, (invoked, completed))
+        for index, (invoked, completed, process, requested, outcome) in enumerate(made)
     )
 
 

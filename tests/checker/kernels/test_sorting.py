@@ -9,7 +9,7 @@ import re
 import numpy as np
 import pytest
 
-from hearsay.checker.kernels.sorting import ascending, distinct, first_from
+from hearsay.checker.kernels.sorting import argsort, lower_bound, unique
 from tests.tidy.source_tree import ROOT, parsed, python_files
 
 CACHED_WRONGLY = {"sort", "argsort", "unique", "searchsorted", "median", "partition", "percentile"}
@@ -21,12 +21,12 @@ def test_the_order_is_that_of_a_stable_sort(count: int, spread: int) -> None:
     rng = random.Random(f"{count} {spread}")
     for trend in (0, 1, -1):
         numbers = np.array([trend * at + rng.randrange(spread) for at in range(count)], np.int64)
-        assert ascending(numbers).tolist() == np.argsort(numbers, kind="stable").tolist()
-        assert distinct(numbers).tolist() == sorted(set(numbers.tolist()))
+        assert argsort(numbers).tolist() == np.argsort(numbers, kind="stable").tolist()
+        assert unique(numbers).tolist() == sorted(set(numbers.tolist()))
         sorted_numbers = np.sort(numbers)
         for sought in rng.choices([*numbers.tolist(), -1, spread], k=5):
             expected = np.searchsorted(sorted_numbers, sought)
-            assert first_from(sorted_numbers, sought) == expected
+            assert lower_bound(sorted_numbers, sought) == expected
 
 
 def _bad_calls(tree: ast.Module, *, kernels_only: bool) -> list[tuple[int, str]]:

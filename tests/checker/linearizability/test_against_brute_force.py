@@ -9,13 +9,13 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
-from hearsay.checker.linearizability.explanation.minimal import minimal_part
+from hearsay.checker.linearizability.explanation.minimal import shrink_history
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Failed, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 from tests.checker.oracle import is_linearizable, is_linearization
 from tests.checker.random_histories import (
     Shape,
@@ -59,7 +59,7 @@ def test_the_verdict_is_that_of_the_definition(
                 history
             )
         elif isinstance(found, SearchCounterexample):
-            require_minimal(history, minimal_part(history.ops, found, MODEL, Budget()).ops)
+            require_minimal(history, shrink_history(history.ops, found, MODEL, Budget()).ops)
     if make is correct_history:
         assert linearizable == histories, "a correct register raised an alarm"
     else:
@@ -92,4 +92,4 @@ def is_source(op: Op, others: tuple[Op, ...]) -> bool:
 
 def test_equality_is_that_of_values_and_types() -> None:
     values: tuple[Value, ...] = (1, True, 1.0, "1", None, 0, False, (1,), (True,))
-    assert len({identity(value) for value in values}) == len(values)
+    assert len({value_key(value) for value in values}) == len(values)

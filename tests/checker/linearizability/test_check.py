@@ -12,7 +12,12 @@ from msgspec.structs import replace
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
-from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, check, witness
+from hearsay.checker.linearizability.check import (
+    KeyVerdict,
+    LinearizabilityChecker,
+    check,
+    find_linearizations,
+)
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
@@ -129,7 +134,7 @@ INVALID = {
 def test_valid_histories_pass_with_a_witness(name: str) -> None:
     history = parse_history(VALID[name])
     assert holds(check(history, CasRegister()))
-    orders = witness(history, CasRegister())
+    orders = find_linearizations(history, CasRegister())
     assert orders is not None
     assert is_linearization(orders["x"], history.ops, CasRegister())
 
@@ -140,7 +145,7 @@ def test_invalid_histories_are_caught_and_have_no_witness(name: str) -> None:
     verdict = check(history, CasRegister())
     assert isinstance(verdict, Invalid)
     assert isinstance(check(history.only(verdict.anomalies[0].evidence), CasRegister()), Invalid)
-    assert witness(history, CasRegister()) is None
+    assert find_linearizations(history, CasRegister()) is None
 
 
 def test_the_initial_value_is_that_of_the_model() -> None:
@@ -261,7 +266,7 @@ def test_many_keys_and_crashes_of_a_correct_register_raise_no_alarm() -> None:
     verdict = checker.check(history, Budget())
     assert isinstance(verdict, Valid)
     assert "; 20 keys, " in verdict.note
-    orders = witness(history, CasRegister())
+    orders = find_linearizations(history, CasRegister())
     assert orders is not None
     for key, part in history.by_key().items():
         assert is_linearization(orders[key], part.ops, CasRegister())
@@ -311,4 +316,4 @@ def test_hard_keys_in_threads_get_the_same_verdict() -> None:
 
     verdict = check(history, CasRegister())
     assert isinstance(verdict, Invalid)
-    assert check(history, CasRegister(), each=in_threads) == verdict
+    assert check(history, CasRegister(), map_keys=in_threads) == verdict

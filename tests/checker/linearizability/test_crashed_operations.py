@@ -14,7 +14,7 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.search import (
     SearchCounterexample,
     _Entry,
@@ -63,7 +63,7 @@ def test_the_search_says_what_the_definition_says(histories: int) -> None:
     for _ in range(histories):
         ops = few_answered(rng)
         expected = is_linearizable(ops, MODEL)
-        found = search_window(ops, MODEL, Budget())
+        found = search_compiled(ops, MODEL, Budget())
         assert isinstance(found, Linearizable if expected else SearchCounterexample), print_history(
             History.of(ops)
         )
@@ -97,14 +97,14 @@ def test_comparing_configurations_counts_against_the_budget(
 ) -> None:
     # Otherwise thousands of configurations, none of which covers another, are compared pairwise.
     compared = 0
-    covers = _Search._covers
+    covers = _Search._dominates
 
     def counted(self: _Search[object], better: _Entry, worse: _Entry) -> bool:
         nonlocal compared
         compared += 1
         return covers(self, better, worse)
 
-    monkeypatch.setattr(_Search, "_covers", counted)
+    monkeypatch.setattr(_Search, "_dominates", counted)
     pairs = [(one, other) for one in range(5) for other in range(5) if one != other]
     calls: list[Call] = [Write("x", 0), *(CompareAndSet("x", *pair) for pair in pairs)]
     ops = crashed(calls)

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import numba
 import numpy as np
 
-from hearsay.checker.kernels.jit import bare_jit
+from hearsay.checker.kernels.jit import noalloc_jit
 from hearsay.histories.columns import Int64s
 
 
@@ -49,7 +49,7 @@ def code_of(compiled: Callable[[Callable[..., Any]], Any]) -> str:
 
 
 def test_kernels_count_no_references_although_numba_otherwise_would() -> None:
-    options: Any = {"_nrt": bare_jit(code_of).targetoptions["_nrt"]}  # type: ignore[attr-defined]
+    options: Any = {"_nrt": noalloc_jit(code_of).targetoptions["_nrt"]}  # type: ignore[attr-defined]
     # Compiled anew, because numba does not show the code of cached functions.
     assert "NRT_incref" not in code_of(numba.njit(**options))
     assert "NRT_incref" in code_of(numba.njit)

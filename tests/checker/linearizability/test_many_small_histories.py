@@ -16,7 +16,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled import engine
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Ok
@@ -69,9 +69,9 @@ def test_the_searches_say_what_the_definition_says(
         expected = is_linearizable(history.ops, remembered)
         # The settings select the depth-first search, the breadth-first search, and both in turn.
         for guesses, work in ((4, 1), (0, 1_000_000), (0, 1)):
-            monkeypatch.setattr(engine, "GUESSES_PER_OP", guesses)
-            monkeypatch.setattr(engine, "WORK", work)
-            found = search_window(history.ops, model, Budget())
+            monkeypatch.setattr(engine, "DFS_WORK_PER_OP", guesses)
+            monkeypatch.setattr(engine, "WORK_QUANTUM", work)
+            found = search_compiled(history.ops, model, Budget())
             assert isinstance(found, Linearizable if expected else SearchCounterexample), (
                 print_history(history)
             )

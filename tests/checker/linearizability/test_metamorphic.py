@@ -11,7 +11,7 @@ import pytest
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.model import Model
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
@@ -103,4 +103,4 @@ def test_a_bad_history_stays_bad(
 
 
 def is_good(history: History, model: Model[Any]) -> bool:
-    return isinstance(search_window(history.ops, model, Budget()), Linearizable)
+    return isinstance(search_compiled(history.ops, model, Budget()), Linearizable)

@@ -13,8 +13,8 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
-from hearsay.checker.linearizability.explanation.minimal import minimal_part
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.explanation.minimal import shrink_history
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.model import Model
@@ -50,14 +50,16 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
         of_each_sort[expected] += 1
         found = search(history.ops, model, Budget(), traced=True)
         require(history, model, found, expected)
-        plain = search_window(history.ops, model, Budget(), traced=True, looks_ahead=False)
+        plain = search_compiled(history.ops, model, Budget(), traced=True, looks_ahead=False)
         require(history, model, plain, expected)
-        require(history, model, search_window(history.ops, model, Budget(), traced=True), expected)
+        require(
+            history, model, search_compiled(history.ops, model, Budget(), traced=True), expected
+        )
         knowing = with_look_ahead(model, history.ops)
         require(history, model, search(history.ops, knowing, Budget(), traced=True), expected)
         if isinstance(found, SearchCounterexample) and isinstance(plain, SearchCounterexample):
-            require_minimal(history, model, minimal_part(history.ops, found, model, Budget()).ops)
-            first = minimal_part(history.ops, plain, model, Budget(), is_first=True).ops
+            require_minimal(history, model, shrink_history(history.ops, found, model, Budget()).ops)
+            first = shrink_history(history.ops, plain, model, Budget(), is_first=True).ops
             assert not is_linearizable(first, model), print_history(history)
     assert min(of_each_sort) > histories / 20, "the histories must be of both sorts"
 
@@ -122,12 +124,12 @@ def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int
             break
         history = random_history(rng, shape, vocabulary, model, 0.05)
         slow = search(history.ops, model, Budget(), looks_ahead=False)
-        fast = search_window(history.ops, model, Budget(), looks_ahead=False)
+        fast = search_compiled(history.ops, model, Budget(), looks_ahead=False)
         assert type(slow) is type(fast), print_history(history)
         if isinstance(slow, SearchCounterexample) and isinstance(fast, SearchCounterexample):
             counterexample += 1
             assert (slow.op, slow.explained) == (fast.op, fast.explained), print_history(history)
             states = {end.state for end in fast.dead_ends}
             assert states <= {end.state for end in slow.dead_ends}, print_history(history)
-            assert states or not fast.all_ends, print_history(history)
+            assert states or not fast.has_all_dead_ends, print_history(history)
     assert counterexample

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.model import Model
 from hearsay.checker.models.register import CasRegister
@@ -50,7 +50,7 @@ def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, 
             found.append(monitor.record_completion(op.process, op.outcome, at))
         else:
             found.append(monitor.record_invocation(op.process, op.call, at))
-        most = max(most, monitor.count_kept())
+        most = max(most, monitor.pending_count())
     # One more call, after all others, lets the monitor judge the last answers.
     found.append(monitor.record_invocation(ProcessId(0), history.ops[0].call, FOREVER))
     return any(found), most
@@ -115,7 +115,7 @@ def test_a_spent_budget_gives_a_key_up() -> None:
 
 
 def test_a_foreign_call_is_an_error() -> None:
-    with pytest.raises(ForeignCall):
+    with pytest.raises(UnknownCall):
         LinearizabilityMonitor(CasRegister(), Budget()).record_invocation(
             ProcessId(0), Dequeue("x"), Nanos(1)
         )

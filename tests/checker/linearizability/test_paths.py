@@ -14,13 +14,13 @@ from hearsay.checker.linearizability.weaker.conditions import (
     NoSuchCondition,
     WeakerChecker,
 )
-from hearsay.checker.model import Inconsistent, has_sums, has_values
-from hearsay.checker.models.catalogue import MODELS, known_as
+from hearsay.checker.model import Inconsistent, is_sum_model, is_value_model
+from hearsay.checker.models.catalogue import MODELS, identify_stock_model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
-from hearsay.checker.models.shortcuts import as_model
+from hearsay.checker.models.shortcuts import prepare_model
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.notation_parser import parse_history
@@ -56,8 +56,8 @@ def test_every_path_gives_the_verdict_of_the_definition(name: str, histories: in
 
 
 class Capped(Counter):
-    def _added(self, call: Call) -> int:
-        return min(1, super()._added(call))
+    def _delta(self, call: Call) -> int:
+        return min(1, super()._delta(call))
 
 
 class Renamed(CasRegister):
@@ -73,10 +73,10 @@ def test_a_model_keeps_only_the_shortcuts_that_were_proved_for_it() -> None:
     filled = Queue()
     filled.initial = ((int, 1),)
     for changed in (Capped(), Deaf(), Renamed(), filled):
-        assert known_as(as_model(changed)) is None
-    assert not has_sums(as_model(Capped()))
-    assert has_values(as_model(Renamed()))
-    assert all(known_as(as_model(make(None))) for make in MODELS.values())
+        assert identify_stock_model(prepare_model(changed)) is None
+    assert not is_sum_model(prepare_model(Capped()))
+    assert is_value_model(prepare_model(Renamed()))
+    assert all(identify_stock_model(prepare_model(make(None))) for make in MODELS.values())
     with pytest.raises(NoSuchCondition):
         WeakerChecker(Deaf(), Condition.REGULAR).check(
             parse_history("0: read x -> 1 [0, 1]"), Budget()
@@ -111,7 +111,7 @@ def test_the_verdict_is_announced_before_evidence_is_sought_in_a_budget_of_its_o
         return lambda: True
 
     text = "0: write x 1 [0, 1]\n0: write x 2 [2, 3]\n0: write x 3 [4, 5]\n1: read x -> {} [6, 7]"
-    budget = Budget(explaining=explaining)
+    budget = Budget(on_violation=explaining)
     assert isinstance(check(parse_history(text.format(3)), CasRegister(), budget=budget), Valid)
     assert not announced
     verdict = check(parse_history(text.format(1)), CasRegister(), budget=budget)

@@ -24,7 +24,7 @@ from hearsay.histories.call import CompareAndSet, Failed, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 from tests.checker import verdicts
 from tests.checker.oracle import is_linearizable, precedes
 from tests.checker.random_histories import (
@@ -269,4 +269,4 @@ def test_conditions_of_reads_are_for_registers() -> None:
 def test_identities_are_told_apart() -> None:
     history = parse_history("0: write x 1 [1, 2]\n0: read x -> true [3, 4]")
     assert not holds(history, Condition.REGULAR)
-    assert identity(1) != identity(True)
+    assert value_key(1) != value_key(True)

@@ -12,13 +12,13 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
-from hearsay.checker.linearizability.explanation.minimal import minimal_stretch
+from hearsay.checker.linearizability.explanation.minimal import shrink_excerpt
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide_from_any_value
-from hearsay.checker.linearizability.search.compiled.layout import stretch
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.compiled.layout import cut_excerpt
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
@@ -40,7 +40,7 @@ MODEL = CasRegister()
 def test_a_long_history_is_decided_with_a_witness(processes: int) -> None:
     shape = Shape(ops=2500, processes=processes, values=4, unknown=0.01, failed=0.02)
     history = correct_history(random.Random(processes), shape)
-    found = search_window(history.ops, MODEL, Budget(), traced=True)
+    found = search_compiled(history.ops, MODEL, Budget(), traced=True)
     assert isinstance(found, Linearizable)
     assert is_linearization_quickly(found.order().tolist(), history)
 
@@ -71,11 +71,11 @@ def test_more_than_sixty_four_operations_at_once() -> None:
         op_of(150 + number, 1000, Read("x"), Ok(value), (1000 + 2 * number, 1001 + 2 * number))
         for number, value in enumerate((3, 149, 70, 66))
     ]
-    found = search_window(ops, MODEL, Budget(), traced=True)
+    found = search_compiled(ops, MODEL, Budget(), traced=True)
     assert isinstance(found, Linearizable)
     assert is_linearization(found.order().tolist(), ops, MODEL)
     again = op_of(154, 1000, Read("x"), Ok(149), (2000, 2001))
-    assert isinstance(search_window([*ops, again], MODEL, Budget()), SearchCounterexample)
+    assert isinstance(search_compiled([*ops, again], MODEL, Budget()), SearchCounterexample)
 
 
 @pytest.mark.parametrize("reads", [*range(60, 68), *range(124, 132)])
@@ -85,7 +85,7 @@ def test_more_reads_in_a_row_than_a_word_has_bits(reads: int, seen: tuple[int, i
     steps += [(Read("x"), Ok(seen[0])), (Write("x", 2), Ok()), (Read("x"), Ok(seen[1]))]
     ops = [op_of(at, at, *step, (2 * at, 2 * at + 1)) for at, step in enumerate(steps)]
     expected = Linearizable if seen == (1, 2) else SearchCounterexample
-    assert isinstance(search_window(ops, MODEL, Budget()), expected)
+    assert isinstance(search_compiled(ops, MODEL, Budget()), expected)
 
 
 @pytest.mark.parametrize("overtaking", [*range(58, 66), *range(122, 130)])
@@ -94,7 +94,7 @@ def test_a_slow_write_that_as_many_overtake_as_a_word_has_bits(overtaking: int) 
     steps += [*[(Read("x"), Ok(2))] * 4, (Write("x", 1), Ok()), (Read("x"), Ok(1))]
     ops = [op_of(0, 0, Write("x", 2), Ok(), (0, 2 * overtaking + 1))]
     ops += [op_of(at, at, *step, (2 * at, 2 * at + 1)) for at, step in enumerate(steps, 1)]
-    assert isinstance(search_window(ops, MODEL, Budget()), Linearizable)
+    assert isinstance(search_compiled(ops, MODEL, Budget()), Linearizable)
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -115,7 +115,7 @@ def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(se
     ops = [op_of(at, at, *step) for at, step in enumerate(sorted(steps, key=lambda it: it[2]))]
     expected = type(search(ops, MODEL, Budget())) if wrong_share else Linearizable
     for traced in (False, True):  # Depth first, and breadth first.
-        assert type(search_window(ops, MODEL, Budget(), traced=traced)) is expected
+        assert type(search_compiled(ops, MODEL, Budget(), traced=traced)) is expected
 
 
 def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
@@ -127,24 +127,24 @@ def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     changes = [at for at in range(1, 500) if values[at] != values[at - 1]]
     assert len(changes) > 390
     budget = Budget(states_max=2_000)
-    assert isinstance(search_window(ops, MODEL, budget), SearchCounterexample)
+    assert isinstance(search_compiled(ops, MODEL, budget), SearchCounterexample)
     few = [*writes, *late_reads(values[:250], 400)]
-    assert isinstance(search_window(few, MODEL, budget), Linearizable)
+    assert isinstance(search_compiled(few, MODEL, budget), Linearizable)
 
 
 def test_more_members_of_one_kind_than_a_lane_counts() -> None:
     ops = [*crashed([Write("x", 0)] * 33_000), *late_reads([0, 0], 33_000)]
-    assert isinstance(search_window(ops, MODEL, Budget()), Linearizable)
+    assert isinstance(search_compiled(ops, MODEL, Budget()), Linearizable)
 
 
 def test_a_spent_budget_is_unknown_and_says_how_far_it_got() -> None:
     # Thirty crashed increments by different amounts have too many sums to try them all.
     history = hard_sums()
-    found = search_window(history.ops, Counter(), Budget(states_max=2_000))
+    found = search_compiled(history.ops, Counter(), Budget(states_max=2_000))
     assert isinstance(found, Undecided)
     assert found.cause is Cause.MEMORY_LIMIT
     assert found.configurations >= 2_000
-    assert found.at == 40
+    assert found.op_index == 40
     verdict = check(history, Counter(), budget=Budget(states_max=30_000))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.MEMORY_LIMIT
@@ -153,23 +153,23 @@ def test_a_spent_budget_is_unknown_and_says_how_far_it_got() -> None:
 
 def test_memory_is_bounded_by_bytes_too() -> None:
     budget = Budget(states_max=10**9, bytes_max=4 * 2**20)
-    found = search_window(hard_sums().ops, Counter(), budget)
+    found = search_compiled(hard_sums().ops, Counter(), budget)
     assert isinstance(found, Undecided)
     assert found.cause is Cause.MEMORY_LIMIT
 
 
 def test_a_deadline_is_asked_again_and_again() -> None:
-    asked = 0
+    requested = 0
 
     def deadline() -> bool:
-        nonlocal asked
-        asked += 1
-        return asked > 3
+        nonlocal requested
+        requested += 1
+        return requested > 3
 
-    found = search_window(hard_sums().ops, Counter(), Budget(deadline=deadline))
+    found = search_compiled(hard_sums().ops, Counter(), Budget(deadline=deadline))
     assert isinstance(found, Undecided)
     assert found.cause is Cause.TIME_LIMIT
-    assert asked == 4
+    assert requested == 4
 
 
 def hard_sums() -> History:
@@ -218,7 +218,7 @@ def test_no_stretch_of_a_good_history_is_refuted_by_itself(histories: int) -> No
         answered = [row for row, end in enumerate(operations.completed) if end != FOREVER]
         if answered:
             size, beyond = rng.randrange(1, 12), rng.randrange(12)
-            _, part = stretch(operations, rng.choice(answered), size, beyond)
+            _, part = cut_excerpt(operations, rng.choice(answered), size, beyond)
             assert isinstance(decide_from_any_value(part, Budget()), Linearizable)
 
 
@@ -233,7 +233,7 @@ def test_a_bad_stretch_is_bad_far_into_a_wide_history() -> None:
         op_of(3000 + number, 5000, call, outcome, (end + 2 * number, end + 2 * number + 1))
         for number, (call, outcome) in enumerate(calls)
     ]
-    found = search_window([*history.ops, *bad], MODEL, Budget())
+    found = search_compiled([*history.ops, *bad], MODEL, Budget())
     assert isinstance(found, SearchCounterexample)
     assert found.op.index > 2900
 
@@ -249,8 +249,8 @@ def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
 
     It then has to prove a violation from a short stretch of the history, as it does for large ones.
     """
-    monkeypatch.setattr(engine, "_FIRST_WIDTH", 1)
-    monkeypatch.setattr(engine, "_WIDER", 2)
+    monkeypatch.setattr(engine, "_INITIAL_WIDTH", 1)
+    monkeypatch.setattr(engine, "_WIDTH_FACTOR", 2)
 
 
 @pytest.mark.usefixtures("_narrow")
@@ -261,14 +261,14 @@ def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: i
     shown = 0
     for _ in range(histories // 4):
         ops = wide_and_bad(rng).ops
-        found = search_window(ops, MODEL, Budget(), traced=True, looks_ahead=False)
+        found = search_compiled(ops, MODEL, Budget(), traced=True, looks_ahead=False)
         exact = search(ops, MODEL, Budget(), looks_ahead=False)
         assert type(found) is type(exact)
         if isinstance(found, SearchCounterexample) and isinstance(exact, SearchCounterexample):
             assert (found.op, found.explained) == (exact.op, exact.explained)
             states = {end.state for end in exact.dead_ends}
             assert {end.state for end in found.dead_ends} <= states
-            shown += not found.all_ends
+            shown += not found.has_all_dead_ends
     assert shown > histories / 100, "else nothing of this was tested"
 
 
@@ -279,14 +279,14 @@ def test_evidence_from_a_stretch_is_bad_by_itself_and_small(histories: int) -> N
     # Try at least 40 histories, because few contain a stretch that proves a violation.
     for _ in range(max(40, histories // 4)):
         history = wide_and_bad(rng)
-        found = search_window(history.ops, MODEL, Budget())
-        if not isinstance(found, SearchCounterexample) or found.nearby is None:
+        found = search_compiled(history.ops, MODEL, Budget())
+        if not isinstance(found, SearchCounterexample) or found.excerpt is None:
             continue
         shown += 1
-        reduced, counterexample = minimal_stretch(found.nearby, history.ops, MODEL, Budget())
+        reduced, counterexample = shrink_excerpt(found.excerpt, history.ops, MODEL, Budget())
         assert counterexample is not None
         assert isinstance(search(reduced.ops, MODEL, Budget()), SearchCounterexample)
-        assert len(reduced.ops) <= len(found.nearby.ops)
+        assert len(reduced.ops) <= len(found.excerpt.ops)
         explanation = explain("k0", history, found, MODEL, Budget())
         assert explanation.evidence == tuple(op.index for op in reduced.ops)
     assert shown > histories / 100, "else nothing of this was tested"
@@ -304,6 +304,6 @@ def test_the_elements_of_a_set_share_a_search(
     )
     searches = Mock(wraps=DepthFirst)
     monkeypatch.setattr(engine, "DepthFirst", searches)
-    found = search_window(history.ops, SetModel(), Budget())
+    found = search_compiled(history.ops, SetModel(), Budget())
     assert (found.op.index if isinstance(found, SearchCounterexample) else None) == wrong
     assert searches.call_count <= (1 if wrong is None else 13)

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from hearsay.checker.linearizability.check import check, witness
+from hearsay.checker.linearizability.check import check, find_linearizations
 from hearsay.checker.verdict import Invalid
 from tests.checker.linearizability.witness import verify
 from tests.checker.oracles.histories import random_history
@@ -29,7 +29,7 @@ def test_every_witness_is_a_linearization(
     rng = random.Random(f"witness {name}")
     for number in range(histories // 5):
         history = random_history(rng, SHAPES[number % len(SHAPES)], vocabulary, model, 0.0)
-        orders = witness(history, model)
+        orders = find_linearizations(history, model)
         assert orders is not None, print_history(history)
         for key, part in history.by_key().items():
             at = {op.index: position for position, op in enumerate(part.ops)}
@@ -48,5 +48,5 @@ def test_a_bad_history_has_no_witness(name: str, histories: int) -> None:
         history = random_history(rng, Shape(ops=8), vocabulary, model, 0.5)
         is_bad = isinstance(check(history, model), Invalid)
         bad += is_bad
-        assert (witness(history, model) is None) == is_bad, print_history(history)
+        assert (find_linearizations(history, model) is None) == is_bad, print_history(history)
     assert bad > histories / 50

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from hearsay.checker.errors import ForeignCall
+from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.checker.models.catalogue import MODELS
@@ -147,5 +147,5 @@ def test_a_call_that_the_model_does_not_know_is_an_error_of_whoever_asks() -> No
         stranger: Call = Read("x") if name == "queue" else Dequeue("x")
         if "queue" in name or name == "stack":
             stranger = Read("x")
-        with pytest.raises(ForeignCall):
+        with pytest.raises(UnknownCall):
             factory(None).observes_only(stranger, None)

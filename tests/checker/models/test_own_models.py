@@ -36,7 +36,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
     WeakerChecker,
 )
 from hearsay.checker.models import shortcuts
-from hearsay.checker.models.guarded import with_first_states
+from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.snapshot import Snapshot
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
@@ -327,7 +327,7 @@ def test_conditions_of_registers_need_a_model_that_says_what_it_writes_and_reads
 def test_each_key_begins_in_the_state_that_is_given(condition: Condition | None) -> None:
     history, model = parse_history("0: read x -> 5 [0, 1]\n0: read y -> 0 [2, 3]"), Register()
     for contents, kind in (({"x": 5}, Valid), (5, Invalid), ({"y": 5}, Invalid)):
-        begun = with_first_states(history, model, freeze(contents))
+        begun = with_initial_states(history, model, freeze(contents))
         if condition is None:
             assert isinstance(check(begun, model), kind)
         else:

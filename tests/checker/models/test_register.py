@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.model import Inconsistent, has_values
+from hearsay.checker.model import Inconsistent, is_value_model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.models.register import CasRegister, RegisterState
 from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Write
@@ -67,4 +67,4 @@ def test_model_knows_which_operations_only_observe() -> None:
 def test_the_catalogue_makes_registers_with_an_initial_value() -> None:
     model = MODELS["cas-register"](0)
     assert model.initial == (int, 0)
-    assert has_values(model)
+    assert is_value_model(model)

@@ -17,7 +17,7 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     NodeEvent,
     Persisted,
-    PositionTold,
+    PositionSent,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -25,7 +25,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Truncated,
     Voted,
-    VoteTold,
+    VoteSent,
 )
 from tests.checker.raft.falsify import Lie, Moment, Replacement
 
@@ -42,17 +42,17 @@ def restarts(event: Booted, here: Moment) -> bool:
     return event.last_index > 0 and (event.term, event.last_index) == (done.term, done.last_index)
 
 
-def was_needed(vote: VoteTold, here: Moment) -> bool:
+def was_needed(vote: VoteSent, here: Moment) -> bool:
     """Return whether the candidate would not have won without this vote."""
     voters = {
         there.node
-        for there, sent_vote in here.all(VoteTold)
+        for there, sent_vote in here.all(VoteSent)
         if (sent_vote.term, sent_vote.candidate) == (vote.term, vote.candidate)
     }
     sent_vote = sum(
         there.node == here.node
         and (sent_vote.term, sent_vote.candidate) == (vote.term, vote.candidate)
-        for there, sent_vote in here.all(VoteTold)
+        for there, sent_vote in here.all(VoteSent)
     )
     won = any(
         led.role == "leader" and (led.term, there.node) == (vote.term, vote.candidate)
@@ -232,15 +232,15 @@ LIES: Final[Mapping[str, Lie[Any]]] = {
         Voted, Rule.DURABLE_FIRST, omitted, lambda _, here: here.next(Persisted).vote
     ),
     "a node tells a candidate of a vote that another one got": Lie(
-        VoteTold, Rule.ONE_VOTE, lambda e, here: replace(e, candidate=here.other(e.candidate))
+        VoteSent, Rule.ONE_VOTE, lambda e, here: replace(e, candidate=here.other(e.candidate))
     ),
     "a node tells of its vote before the sync": Lie(
-        Voted, Rule.DURABLE_FIRST, lambda e, _: (e, VoteTold(e.at, e.term, e.candidate))
+        Voted, Rule.DURABLE_FIRST, lambda e, _: (e, VoteSent(e.at, e.term, e.candidate))
     ),
     "a node tells of a vote in a term that it has not entered": Lie(
-        VoteTold, Rule.DURABLE_FIRST, lambda e, _: replace(e, term=e.term + 1)
+        VoteSent, Rule.DURABLE_FIRST, lambda e, _: replace(e, term=e.term + 1)
     ),
-    "a node leads although one vote was missing": Lie(VoteTold, Rule.ELECTED, omitted, was_needed),
+    "a node leads although one vote was missing": Lie(VoteSent, Rule.ELECTED, omitted, was_needed),
     "a node appends an entry and leaves out an index": Lie(
         Appended, Rule.NO_GAPS, lambda e, _: replace(e, index=e.index + 1)
     ),
@@ -343,17 +343,17 @@ LIES: Final[Mapping[str, Lie[Any]]] = {
         Rule.DURABLE_FIRST,
         omitted,
         lambda e, here: (
-            here.next(PositionTold).last_index == e.last_index > here.last(Persisted).last_index
+            here.next(PositionSent).last_index == e.last_index > here.last(Persisted).last_index
         ),
     ),
     "a node tells of an entry that is not on its disk": Lie(
-        PositionTold, Rule.DURABLE_FIRST, lambda e, _: replace(e, last_index=e.last_index + 1)
+        PositionSent, Rule.DURABLE_FIRST, lambda e, _: replace(e, last_index=e.last_index + 1)
     ),
     "a node tells of its last entry with another term": Lie(
-        PositionTold, Rule.DURABLE_FIRST, lambda e, _: replace(e, last_term=e.last_term + 1)
+        PositionSent, Rule.DURABLE_FIRST, lambda e, _: replace(e, last_term=e.last_term + 1)
     ),
     "a node tells a term that is not on its disk": Lie(
-        PositionTold, Rule.DURABLE_FIRST, lambda e, _: replace(e, term=e.term + 1)
+        PositionSent, Rule.DURABLE_FIRST, lambda e, _: replace(e, term=e.term + 1)
     ),
     "a node commits more than its log has": Lie(
         Committed, Rule.COMMIT_IN_LOG, lambda e, _: replace(e, index=e.index + 1_000)

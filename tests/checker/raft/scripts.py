@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.raft.log_digest import EMPTY, link
+from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -17,7 +17,7 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     NodeEvent,
     Persisted,
-    PositionTold,
+    PositionSent,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -25,7 +25,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Truncated,
     Voted,
-    VoteTold,
+    VoteSent,
 )
 
 Log = tuple[tuple[int, int], ...]
@@ -36,9 +36,9 @@ THREE = ("n0", "n1", "n2")
 
 def chain(entries: Iterable[tuple[int, int]]) -> int:
     """Return the digest of a log, given as (term, entry digest) from index 1 on."""
-    head = EMPTY
+    head = EMPTY_DIGEST
     for term, digest in entries:
-        head = link(head, term, digest)
+        head = chain_digest(head, term, digest)
     return head
 
 
@@ -172,7 +172,7 @@ class Script:
 
     def tell_vote(self) -> None:
         assert self.vote is not None
-        self.events.append(VoteTold(at=self.now(), term=self.term, candidate=self.vote))
+        self.events.append(VoteSent(at=self.now(), term=self.term, candidate=self.vote))
 
     def grant(self, term: int, candidate: str) -> None:
         """Adopt ``term``, vote for ``candidate``, persist that, and send the vote."""
@@ -223,7 +223,7 @@ class Script:
 
     def tell_position_of(self, term: int, last_term: int, last_index: int) -> None:
         self.events.append(
-            PositionTold(at=self.now(), term=term, last_term=last_term, last_index=last_index)
+            PositionSent(at=self.now(), term=term, last_term=last_term, last_index=last_index)
         )
 
     def commit_to(self, index: int, *, leads: bool = False) -> None:

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from hearsay.checker.raft.invariants import check_invariants
-from hearsay.checker.raft.partial import record_steps
+from hearsay.checker.raft.partial import record_partial_traces
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.cluster.partial_trace import KINDS, PartialEvent, required_fields
+from hearsay.histories.cluster.partial_trace import EVENT_TYPES, PartialEvent, required_fields
 from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.scripts import kinds
 from tests.sampling import deep_after
@@ -46,7 +46,7 @@ def judge(*scripts: str, forgetful: Sequence[str] = ()) -> Verdict | None:
         f"n{number}": [step_of(f"n{number}", *each) for each in enumerate(script.split(","), 1)]
         for number, script in enumerate(scripts)
     }
-    return check_invariants([partial(record_steps, traces, forgetful=forgetful)])
+    return check_invariants([partial(record_partial_traces, traces, damaged=forgetful)])
 
 
 BOOTSTRAP: Final = "follower 1, append 1 1 a, append 2 1 b, commit 2, apply 1 a, apply 2 b"
@@ -155,7 +155,7 @@ def project(
                 for name in event.__struct_fields__
                 if name in required_fields(kind) or rng.random() < share
             ]
-            for kind, event in KINDS.items()
+            for kind, event in EVENT_TYPES.items()
             if rng.random() < share
         }
 
@@ -178,6 +178,8 @@ def test_no_projection_of_a_correct_run_is_invalid(seed: int) -> None:
     faults = ("partition", "crash", "membership", "kill:terminate")
     traces = Campaign(nodes=3, faults=faults, node=COMPACTING if seed % 2 else {}).run(seed).traces
     rng = random.Random(seed)
-    verdicts = [check_invariants([partial(record_steps, project(traces, rng))]) for _ in range(10)]
+    verdicts = [
+        check_invariants([partial(record_partial_traces, project(traces, rng))]) for _ in range(10)
+    ]
     assert [verdict for verdict in verdicts if isinstance(verdict, Invalid)] == []
     assert sum(isinstance(verdict, Valid) for verdict in verdicts) >= 7

@@ -16,7 +16,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_invariants
-from hearsay.checker.raft.polls import Doubts, record_polls
+from hearsay.checker.raft.polls import SuspectedViolations, record_polls
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.poll import (
@@ -25,7 +25,7 @@ from hearsay.histories.cluster.poll import (
     NodePoll,
     Status,
     StatusPoll,
-    difference,
+    diff_logs,
 )
 
 HELD, LONG = 8, 40
@@ -70,12 +70,16 @@ class Polls:
         after_ns: int = SECOND // 10,
     ) -> None:
         life, now = self._lives[node], Nanos(self.now + after_ns)
-        self.polls.append(StatusPoll(node=node, life=life, asked=now, answered=now, status=status))
+        self.polls.append(
+            StatusPoll(node=node, incarnation=life, requested=now, answered=now, status=status)
+        )
         if log is not None:
-            kept, added = difference(self._logs.get(node, ()), log)
+            kept, added = diff_logs(self._logs.get(node, ()), log)
             self._logs[node] = log
             self.polls.append(
-                LogPoll(node=node, life=life, asked=now, answered=now, kept=kept, added=added)
+                LogPoll(
+                    node=node, incarnation=life, requested=now, answered=now, kept=kept, added=added
+                )
             )
         self.now = now
 
@@ -430,13 +434,13 @@ def test_without_indexes_only_a_fault_explains_a_long_second_claim() -> None:
     "name", ["two leaders", "different states", "a leader leads an older term"]
 )
 def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(name: str) -> None:
-    doubts = Doubts()
+    doubts = SuspectedViolations()
     for poll in BROKEN[name][0].polls:
         assert isinstance(poll, StatusPoll)
-        doubts.note(poll.node, poll.status)
+        doubts.record_status(poll.node, poll.status)
     assert doubts
     for node in ("n0", "n1"):
-        doubts.note(node, Status(term=9, role="follower", applied_index=8, digest="c"))
+        doubts.record_status(node, Status(term=9, role="follower", applied_index=8, digest="c"))
     assert not doubts
 
 
@@ -453,13 +457,13 @@ def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(n
 def test_logs_that_look_wrong_at_the_end_are_in_doubt(
     role: str, log: str, commit: int, *, is_in_doubt: bool
 ) -> None:
-    doubts = Doubts()
+    doubts = SuspectedViolations()
     for node, status, entries in (
         ("n0", Status(commit_index=2), "1/1 2/1"),
         ("n1", Status(role=role, commit_index=commit), log),
     ):
-        doubts.note(node, status)
-        doubts.note_log(node, [*map(_entry, entries.split())])
+        doubts.record_status(node, status)
+        doubts.record_log(node, [*map(_entry, entries.split())])
     assert bool(doubts) == is_in_doubt
 
 
@@ -469,7 +473,7 @@ def test_the_time_that_every_answer_takes_counts_towards_rest() -> None:
         for _ in range(5):
             polls.answer(node, Status(term=1, role="leader"), None, SECOND)
     assert not polls.broken()
-    polls.polls = [structs.replace(p, answered=p.asked + SECOND * 9 // 10) for p in polls.polls]
+    polls.polls = [structs.replace(p, answered=p.requested + SECOND * 9 // 10) for p in polls.polls]
     assert polls.broken()
 
 

@@ -2,11 +2,18 @@ from __future__ import annotations
 
 import random
 
-from hearsay.checker.raft.findings import Sighting
-from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, holds
+from hearsay.checker.raft.findings import TraceRef
+from hearsay.checker.raft.prefix import (
+    Prefix,
+    common_prefix,
+    empty_log,
+    extend,
+    has_prefix,
+    prefix_at,
+)
 from hearsay.histories.cluster.trace import Stopped
 
-HERE = Sighting("n0", 1, Stopped(at=0, reason=""))
+HERE = TraceRef("n0", 1, Stopped(at=0, reason=""))
 
 
 def path(prefix: Prefix) -> tuple[Prefix, ...]:
@@ -34,7 +41,7 @@ def test_questions_about_prefixes_agree_with_walking_the_parents() -> None:
         one, other = rng.choice(prefixes), rng.choice(prefixes)
         one_path, other_path = path(one), path(other)
         shared = [a for a, b in zip(one_path, other_path, strict=False) if a is b]
-        assert common(one, other) is shared[-1]
-        assert holds(one, other) == (len(shared) == len(other_path))
+        assert common_prefix(one, other) is shared[-1]
+        assert has_prefix(one, other) == (len(shared) == len(other_path))
         index = rng.randrange(len(one_path))
-        assert cut(one, index) is one_path[index]
+        assert prefix_at(one, index) is one_path[index]

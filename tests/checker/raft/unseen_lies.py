@@ -15,13 +15,13 @@ from hearsay.histories.cluster.trace import (
     Committed,
     MembershipChanged,
     Persisted,
-    PositionTold,
+    PositionSent,
     PullFailed,
     RoleChanged,
     SnapshotTaken,
     SourceChosen,
     Stopped,
-    VoteTold,
+    VoteSent,
 )
 from tests.checker.raft.falsify import Lie, Moment
 from tests.checker.raft.lies import is_shared, omitted
@@ -81,16 +81,16 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         Answered, "The answer is still in the clients' history, which has its own check.", omitted
     ),
     "a node reports a shorter log than it has": Lie(
-        PositionTold,
+        PositionSent,
         "The message may have waited while the log grew. It can only delay a commit.",
         lambda e, _: replace(e, last_index=e.last_index - 1),
         lambda e, here: here.entry(e.last_index - 1).term == e.last_term,
     ),
     "a node sends its vote twice": Lie(
-        VoteTold, "A promise that is made twice is the same promise.", lambda e, _: (e, e)
+        VoteSent, "A promise that is made twice is the same promise.", lambda e, _: (e, e)
     ),
     "a node reports its log position without recording it": Lie(
-        PositionTold, "The check only asks whether each recorded report is true.", omitted
+        PositionSent, "The check only asks whether each recorded report is true.", omitted
     ),
     "a snapshot has wrong contents, and no other node takes or installs it": Lie(
         SnapshotTaken,

@@ -14,7 +14,7 @@ from functools import partial
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import IMPLIES, implied_by, ruled_out_by
-from hearsay.checker.transactions.check import TransactionJudgement, check, columns_of, judge
+from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
@@ -80,9 +80,9 @@ _DEFINITIONS: dict[str, Callable[[History], bool | None]] = {
 
 def judged(
     history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS
-) -> TransactionJudgement:
+) -> TransactionResult:
     workload = "append" if lists else "wr"
-    return judge(columns_of(history, workload), workload, models, Budget())
+    return analyze(columns_of(history, workload), workload, models, Budget())
 
 
 def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
@@ -95,9 +95,9 @@ def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
     for seed in seeds:
         rng = random.Random(seed)
         history = _drawn(rng, lists=lists)
-        judgement = judged(history, lists=lists)
+        result = judged(history, lists=lists)
         for model, holds in _truth(history, lists=lists).items():
-            possible = model not in judgement.ruled_out
+            possible = model not in result.ruled_out
             what = "missed" if possible else "false alarm"
             assert possible == holds, in_words(seed, model, what, history)
             counts[f"{model}: {'holds' if holds else 'broken'}"] += 1
@@ -157,12 +157,12 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
             if model in kept:
                 counts[f"{model}: kept"] += 1
                 continue
-            judgement = judged(history, lists=lists, models=[model])
+            result = judged(history, lists=lists, models=[model])
             counts[f"{model}: broken"] += not holds
-            if model in judgement.ruled_out:
+            if model in result.ruled_out:
                 assert not holds, in_words(seed, model, "false alarm", history)
                 counts[f"{model}: seen"] += 1
-            elif judgement.ambiguous:
+            elif result.ambiguity:
                 counts["undecided"] += 1
             else:
                 assert holds, in_words(seed, model, "missed", history)
@@ -190,17 +190,15 @@ def against_definitions(seeds: range) -> Counter[str]:
     counts: Counter[str] = Counter()
     for seed in seeds:
         history = small_history(random.Random(seed), lists=True, read_back=True, unknown=0.0)
-        judgement = judged(history, lists=True, models=())
-        if any(
-            not finding.steps and finding.kind != "lost-update" for finding in judgement.findings
-        ):
+        result = judged(history, lists=True, models=())
+        if any(not finding.steps and finding.kind != "lost-update" for finding in result.findings):
             continue
         found = relations(history)
         if found is None:
             continue
         counts["histories"] += 1
         # At these levels, a lost update adds nothing to what the cycles say.
-        out = frozenset(ruled_out_by(f.kind for f in judgement.findings if f.steps))
+        out = frozenset(ruled_out_by(f.kind for f in result.findings if f.steps))
         for model, broken in broken_levels(found).items():
             assert (model in out) == broken, in_words(seed, model, f"{broken=}", history)
             counts[model] += broken

@@ -11,7 +11,7 @@ from hearsay.histories.call import (
     Append,
     Failed,
     Indeterminate,
-    Micro,
+    MicroOp,
     Ok,
     Outcome,
     Read,
@@ -49,7 +49,7 @@ class Attempt:
     """A running transaction; ``instants`` says when it begins, takes each step, and commits."""
 
     process: int
-    micro: tuple[Micro, ...]
+    micro: tuple[MicroOp, ...]
     invoked: int
     instants: list[int]
     completed: int
@@ -76,7 +76,7 @@ class Database:
     def begin(self, attempt: Attempt) -> None:
         pass
 
-    def step(self, attempt: Attempt, micro: Micro) -> None:
+    def step(self, attempt: Attempt, micro: MicroOp) -> None:
         pass
 
     def commit(self, attempt: Attempt) -> None:
@@ -87,7 +87,7 @@ class Database:
                 case _:
                     self.put(self.state, micro)
 
-    def put(self, state: State, micro: Micro) -> None:
+    def put(self, state: State, micro: MicroOp) -> None:
         match micro:
             case Append(key=key, element=element):
                 held = state.get(key)
@@ -121,7 +121,7 @@ class SnapshotIsolated(Database):
         attempt.snapshot = dict(self.state)
         attempt.began = self.commits
 
-    def step(self, attempt: Attempt, micro: Micro) -> None:
+    def step(self, attempt: Attempt, micro: MicroOp) -> None:
         if isinstance(micro, Read):
             attempt.answers.append(self.seen(attempt.snapshot, attempt, micro.key))
         attempt.own[str(len(attempt.own))] = None
@@ -144,7 +144,7 @@ class WithoutConflicts(SnapshotIsolated):
 class ReadCommitted(WithoutConflicts):
     """A database in which each read sees what is committed at its own instant."""
 
-    def step(self, attempt: Attempt, micro: Micro) -> None:
+    def step(self, attempt: Attempt, micro: MicroOp) -> None:
         attempt.snapshot = self.state
         super().step(attempt, micro)
 
@@ -152,7 +152,7 @@ class ReadCommitted(WithoutConflicts):
 class ReadUncommitted(Database):
     """A database whose writes are visible at once, and stay even if their transaction fails."""
 
-    def step(self, attempt: Attempt, micro: Micro) -> None:
+    def step(self, attempt: Attempt, micro: MicroOp) -> None:
         if isinstance(micro, Read):
             attempt.answers.append(self.state.get(micro.key))
         else:
@@ -166,7 +166,7 @@ class ReadUncommitted(Database):
 class Losing(Database):
     """A serial database that loses some acknowledged writes."""
 
-    def put(self, state: State, micro: Micro) -> None:
+    def put(self, state: State, micro: MicroOp) -> None:
         if self.rng.random() < 0.9:
             super().put(state, micro)
 
@@ -222,7 +222,7 @@ def _attempts(rng: random.Random, shape: Shape) -> list[Attempt]:
     written = 0
     for _ in range(shape.txns):
         process = rng.randrange(shape.processes)
-        micro: list[Micro] = []
+        micro: list[MicroOp] = []
         for _ in range(rng.randint(1, shape.micro_max)):
             number = rng.randrange(shape.keys)
             key = f"k{rng.randint(0, number) if shape.skewed else number}"
@@ -240,7 +240,7 @@ def _attempts(rng: random.Random, shape: Shape) -> list[Attempt]:
 
 
 def _attempt(
-    rng: random.Random, process: int, micro: tuple[Micro, ...], free: list[int]
+    rng: random.Random, process: int, micro: tuple[MicroOp, ...], free: list[int]
 ) -> Attempt:
     invoked = free[process] + rng.randint(1, 30)
     instants = [invoked + rng.randint(1, 8)]

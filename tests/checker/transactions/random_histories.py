@@ -10,7 +10,7 @@ from typing import cast
 
 from msgspec.structs import replace
 
-from hearsay.histories.call import Append, Micro, Ok, Read, Scalar, Txn, Value, Write
+from hearsay.histories.call import Append, MicroOp, Ok, Read, Scalar, Txn, Value, Write
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
@@ -127,7 +127,7 @@ def with_fewer_values(history: History, rng: random.Random) -> History:
 
 def _renamed(op: Op, renamed: Callable[[Value], Value]) -> Op:
     assert isinstance(op.call, Txn)
-    micro: list[Micro] = []
+    micro: list[MicroOp] = []
     for step in op.call.micro:
         match step:
             case Read():

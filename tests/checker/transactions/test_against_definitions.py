@@ -44,7 +44,7 @@ def test_clocks_tell_what_each_transaction_knew(
     monkeypatch: pytest.MonkeyPatch, depth: int
 ) -> None:
     # Use vector clocks even for small histories.
-    monkeypatch.setattr(visibility, "CHAINED_FROM", 0)
+    monkeypatch.setattr(visibility, "VECTOR_CLOCK_TXNS_MIN", 0)
     monkeypatch.setattr(knowledge, "BLOCK_BYTES", 1)
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 8 * depth for level in VISIBILITY), counts

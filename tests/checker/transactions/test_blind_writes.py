@@ -174,7 +174,7 @@ def test_a_read_after_an_own_append_adds_to_the_causal_past(
     chained_from: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        "hearsay.checker.transactions.polygraph.visibility.CHAINED_FROM", chained_from
+        "hearsay.checker.transactions.polygraph.visibility.VECTOR_CLOCK_TXNS_MIN", chained_from
     )
     text = """
         0: txn { append x 1; append y 1 }             [0, 30]

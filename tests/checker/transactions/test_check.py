@@ -175,7 +175,7 @@ def kinds(text: str, workload: str) -> set[str]:
     checker = TransactionChecker(workload=workload, assumed=SEQUENTIAL)
     history = parse_history(text)
     assert isinstance(checker.check(history, Budget()), Invalid)
-    return {finding.kind for finding in checker.judgement(history, Budget()).findings}
+    return {finding.kind for finding in checker.analyze(history, Budget()).findings}
 
 
 @pytest.mark.parametrize(

@@ -6,14 +6,14 @@ import random
 from collections import Counter
 from itertools import product
 
-from hearsay.checker.transactions.polygraph.cdcl import Clauses
+from hearsay.checker.transactions.polygraph.cdcl import CdclSolver
 
 STATEMENTS = 9
 
 
 def is_solved(forbidden: list[set[int]]) -> bool:
     """Return whether the search finds literals that include none of the ``forbidden`` sets."""
-    clauses = Clauses()
+    clauses = CdclSolver()
     literals = [clauses.new_literal() for _ in range(STATEMENTS)]
     told: list[int] = []
     assignments: list[set[int]] = []
@@ -28,9 +28,9 @@ def is_solved(forbidden: list[set[int]]) -> bool:
             assignments.append(set(told))
             if not clauses.learn(conflict):
                 return False
-            told[:] = [each for each in told if clauses.holds[each]]
-        elif free := [each for each in literals if not any(clauses.holds[each : each + 2])]:
-            clauses.guess(free[0])
+            told[:] = [each for each in told if clauses.is_true[each]]
+        elif free := [each for each in literals if not any(clauses.is_true[each : each + 2])]:
+            clauses.decide(free[0])
         else:
             assert len(told) == STATEMENTS
             return True

@@ -5,9 +5,9 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from hearsay.checker.base import never
+from hearsay.checker.base import no_deadline
 from hearsay.checker.transactions.cycles.find import find_cycles
-from hearsay.checker.transactions.cycles.graph import Graph, on_cycles
+from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask
 from hearsay.checker.transactions.kernels import RW, WR, WW
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 
@@ -30,11 +30,11 @@ def _names(graph: Graph) -> dict[str, int]:
     """Return each anomaly's name with the length of the shortest cycle found."""
     found = find_cycles(
         graph,
-        on_cycles(graph),
+        cyclic_edge_mask(graph),
         np.ones(graph.txns, dtype=np.uint8),
         known=(),
-        wanted=DEFAULT_MODELS,
-        deadline=never,
+        requested=DEFAULT_MODELS,
+        deadline=no_deadline,
     )
     assert found.undecided == ()
     names: dict[str, int] = {}

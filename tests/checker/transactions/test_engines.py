@@ -13,8 +13,8 @@ from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import engine
 from hearsay.checker.transactions.cycles import graph
 from hearsay.checker.transactions.inference.lists import infer_from_lists
-from hearsay.checker.transactions.polygraph.decide import DEMANDS
-from hearsay.checker.transactions.polygraph.subhistory import part_of
+from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
+from hearsay.checker.transactions.polygraph.subhistory import subhistory
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.executors import Database, ReadCommitted, Shape, Stale, run
 from tests.processes import python
@@ -25,21 +25,21 @@ from tests.processes import python
 def test_compiled_and_plain_kernels_judge_alike(
     lists: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(compiler, "LINES_MAX", 0)
+    monkeypatch.setattr(compiler, "INTERPRETED_LINES_MAX", 0)
     workload = "append" if lists else "wr"
     for seed, database in enumerate((Database, ReadCommitted, Stale)):
         shape = Shape(txns=60, processes=6, keys=5, lists=lists, unknown=0.1)
         ops = run(database, random.Random(seed), shape).ops
         columns = to_txn_columns(ops, lists=lists)
-        monkeypatch.setattr(engine, "COMPILED_FROM", 1 << 60)
+        monkeypatch.setattr(engine, "COMPILE_STEPS_MIN", 1 << 60)
         engine._compiled.cache_clear()
-        plain = checking.judge(columns, workload, DEMANDS, Budget())
-        monkeypatch.setattr(engine, "COMPILED_FROM", 0)
-        compiled = checking.judge(columns, workload, DEMANDS, Budget())
+        plain = checking.analyze(columns, workload, ORDER_SPECS, Budget())
+        monkeypatch.setattr(engine, "COMPILE_STEPS_MIN", 0)
+        compiled = checking.analyze(columns, workload, ORDER_SPECS, Budget())
         assert plain.findings == compiled.findings
         assert plain.ruled_out == compiled.ruled_out
-        assert graph.on_cycles(plain.inferred.graph).tolist() == (
-            graph.on_cycles(compiled.inferred.graph).tolist()
+        assert graph.cyclic_edge_mask(plain.inferred.graph).tolist() == (
+            graph.cyclic_edge_mask(compiled.inferred.graph).tolist()
         )
 
 
@@ -57,5 +57,5 @@ def test_a_small_history_is_judged_without_loading_the_compiler() -> None:
 def test_a_part_of_a_history_needs_no_kernels_of_its_own() -> None:
     ops = run(Database, random.Random(0), Shape(txns=4, processes=2, keys=2, lists=True)).ops
     whole = to_txn_columns(ops, lists=True)
-    part = part_of(whole, infer_from_lists(whole).writes, np.arange(2), lists=True)
+    part = subhistory(whole, infer_from_lists(whole).writes, np.arange(2), lists=True)
     assert (whole.key.flags.writeable, part.key.flags.writeable) == (False, False)

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.check import judge
+from hearsay.checker.transactions.check import analyze
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.txn_columns import to_txn_columns
@@ -55,8 +55,8 @@ def test_a_database_keeps_what_it_promises_and_no_more(
     out: Counter[str] = Counter()
     for seed in SEEDS[:4]:
         shape = replace(SHAPE, lists=lists, read_back=lists)
-        judgement = judged(run(database, random.Random(seed), shape), lists=lists)
-        out.update(judgement.ruled_out)
+        result = judged(run(database, random.Random(seed), shape), lists=lists)
+        out.update(result.ruled_out)
     if kept is not None:
         assert out[kept] == 0
     if broken is not None:
@@ -83,7 +83,7 @@ def test_true_assumptions_about_registers_accuse_nobody_wrongly(
             (KeyAssumptions(sequential_keys=True), informed),
             (KeyAssumptions(linearizable_keys=True), informed),
         ):
-            out.update(judge(columns, "wr", (), Budget(), assumed).ruled_out)
+            out.update(analyze(columns, "wr", (), Budget(), assumed).ruled_out)
     assert informed[kept] == 0
     assert database is Database or informed["serializable"] > blind["serializable"]
 
@@ -94,8 +94,8 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
         1: read x -> 1                             [0, 4]
         1: read x -> 2                             [5, 9]"""
     columns = to_txn_columns(parse_history(text).ops, lists=False)
-    judgement = judge(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
-    assert {finding.kind for finding in judgement.findings} == {"G1b"}
+    result = analyze(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
+    assert {finding.kind for finding in result.findings} == {"G1b"}
 
 
 def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:

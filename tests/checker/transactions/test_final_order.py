@@ -13,7 +13,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.notation_parser import parse_history
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import run_checker
 
 FIRST = "0: txn s { write x 1; write y 1 } [1, 5]"
 SECOND = "1: txn s { write x 2; write y 2 } [2, 6]"
@@ -22,7 +22,7 @@ MIXED = ("8: txn s { read x } -> 1 [100, 101]", "9: txn s { read y } -> 2 [100, 
 
 def check(model: str, *lines: str, final_from: int = 100) -> Verdict:
     history = replace(parse_history("\n".join(lines)), last_reads_from=Nanos(final_from))
-    return judge(TransactionChecker("wr", (model,)), history, Budget())
+    return run_checker(TransactionChecker("wr", (model,)), history, Budget())
 
 
 @pytest.mark.parametrize("model", ["read-uncommitted", "read-committed", "serializable"])

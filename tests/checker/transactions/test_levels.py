@@ -144,7 +144,7 @@ def test_the_verdict_stands_if_there_is_no_time_to_shrink_the_evidence(model: st
 
     txns = "write x 1; write y 1 } / write x 2; write y 2 } / read x; read y } -> 1 | 2"
     txns += " / write z 1 }"
-    for budget, shown in ((Budget(), 3), (Budget(explaining=no_time), 4)):
+    for budget, shown in ((Budget(), 3), (Budget(on_violation=no_time), 4)):
         verdict = judged(txns, model, budget=budget)
         assert isinstance(verdict, Invalid)
         assert len(verdict.anomalies[0].evidence) == shown

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from benchmarks.transactions import skewed
 from hearsay.base.names import Nanos
-from hearsay.checker.base import Budget, never
+from hearsay.checker.base import Budget, no_deadline
 from hearsay.checker.transactions.check import check, columns_of
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
@@ -44,7 +44,7 @@ def polygraph(history: History, *, sessions: bool, is_snapshot: bool) -> Polygra
         inferred,
         with_client_orders(inferred),
         accesses_of(inferred, lists=False),
-        without=(REALTIME,) if sessions else (PROCESS, REALTIME),
+        ignored_edges=(REALTIME,) if sessions else (PROCESS, REALTIME),
         is_snapshot=is_snapshot,
     )
 
@@ -72,14 +72,17 @@ def test_hidden_orders_are_judged_as_brute_force_judges_them(
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_learning_alone_orders_what_is_too_large_to_deduce(is_snapshot: bool) -> None:
     problem = polygraph(hidden(skewed(100, 1.5, 0.5)), sessions=True, is_snapshot=is_snapshot)
-    budget = Budget(bytes_max=bytes_to_deduce(solve._prepared(problem)) - 1)
+    budget = Budget(bytes_max=bytes_to_deduce(solve._preprocess(problem)) - 1)
     assert solve.solve(problem, budget) is Solution.ORDER
 
 
 def test_the_order_of_processes_guides_a_search_that_need_not_respect_it() -> None:
     problem = polygraph(hidden(skewed(400, 0.9, 0.1)), sessions=False, is_snapshot=True)
-    for process, expected in ((problem.process, Solution.ORDER), (np.arange(400), Solution.OPEN)):
-        deduced = deduce(solve._prepared(replace(problem, process=process)), never)
+    for process, expected in (
+        (problem.process, Solution.ORDER),
+        (np.arange(400), Solution.UNKNOWN),
+    ):
+        deduced = deduce(solve._preprocess(replace(problem, process=process)), no_deadline)
         assert deduced is not None
         assert solve._search(deduced, Budget(), conflicts_max=100) is expected
 
@@ -97,6 +100,6 @@ def test_the_order_of_processes_guides_a_search_that_need_not_respect_it() -> No
 def test_an_order_is_verified(order: str, holds: bool) -> None:
     # Transaction t starts at node 2 t and commits at 2 t + 1; the initial state comes last.
     history = parse_history("0: write x 1 [0, 9]\n1: write x 2 [1, 9]\n2: read x -> 1 [2, 9]")
-    problem = solve._prepared(polygraph(history, sessions=False, is_snapshot=True))
-    assert problem.nodes == problem.moments
-    assert solve.explains(problem, np.argsort(list(map(int, order.split())))) == holds
+    problem = solve._preprocess(polygraph(history, sessions=False, is_snapshot=True))
+    assert problem.nodes == problem.events
+    assert solve.is_valid_order(problem, np.argsort(list(map(int, order.split())))) == holds

@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.checker.transactions.polygraph.missing import fewest
+from hearsay.checker.transactions.polygraph.missing import shrink_txns
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation_parser import parse_history
 
@@ -60,8 +60,8 @@ def test_a_proof_that_nobody_could_follow_is_looked_for_again_further_around() -
     def fails(rows: tuple[int, ...]) -> bool:
         return long <= set(rows) or short <= set(rows)
 
-    assert set(fewest(range(36, 56), 100, fails)) == short
-    assert set(fewest(range(36, 56), 100, lambda rows: {40, 41} <= set(rows))) == {40, 41}
+    assert set(shrink_txns(range(36, 56), 100, fails)) == short
+    assert set(shrink_txns(range(36, 56), 100, lambda rows: {40, 41} <= set(rows))) == {40, 41}
 
 
 @pytest.mark.parametrize(

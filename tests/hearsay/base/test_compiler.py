@@ -16,7 +16,7 @@ from hearsay.base import compiler, kernel_cache
 from hearsay.base.wall_clock import deadline_after, deadlines_suspended
 
 
-@compiler.inner_kernel
+@compiler.callee_jit
 def _double(number: int) -> int:
     return 2 * number
 
@@ -31,36 +31,38 @@ def _add_up(totals: Any, count: int) -> tuple[int, bool]:
 def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], Any]:
     """Return a function that makes a kernel as a new process would; all share one empty cache."""
     monkeypatch.setattr(numba.config, "CACHE_DIR", str(tmp_path))
-    monkeypatch.setattr(compiler, "LINES_MAX", 5_000)
-    return lambda: compiler.kernel(_add_up)
+    monkeypatch.setattr(compiler, "INTERPRETED_LINES_MAX", 5_000)
+    return lambda: compiler.lazy_jit(_add_up)
 
 
 def test_a_kernel_is_interpreted_until_it_takes_too_long(
     fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    said: list[str] = []
-    monkeypatch.setattr(kernel_cache, "before_compiling", [lambda: said.append("compiling")])
+    message: list[str] = []
+    monkeypatch.setattr(kernel_cache, "pre_compile_hooks", [lambda: message.append("compiling")])
     kernel, totals = fresh(), np.zeros(1, np.int64)
     assert repr(kernel(totals, 10)) == "(90, True)"
     assert not kernel.signatures
-    assert not said
+    assert not message
 
     # What the interpreter has added before it gives up must not be added twice.
     assert kernel(totals, 10_000) == (90 + 9_999 * 10_000, True)
     assert kernel.signatures
-    assert said == ["compiling"]
+    assert message == ["compiling"]
 
-    kernel_cache.before_compiling.append(lambda: said.append("again"))
+    kernel_cache.pre_compile_hooks.append(lambda: message.append("again"))
     later = fresh()
     assert later(np.zeros(1, np.int64), 10) == (90, True)
     assert later.stats.cache_hits
-    assert said == ["compiling"]
+    assert message == ["compiling"]
 
 
 def test_a_kernel_is_compiled_at_once_if_numba_lacks_a_private_method(
     fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(compiler, "_PRIVATE", (*compiler._PRIVATE, (numba.njit, "_renamed")))
+    monkeypatch.setattr(
+        compiler, "_NUMBA_INTERNALS", (*compiler._NUMBA_INTERNALS, (numba.njit, "_renamed"))
+    )
     kernel, later = fresh(), fresh()
     assert kernel(np.zeros(1, np.int64), 10) == later(np.zeros(1, np.int64), 10) == (90, True)
     assert kernel.signatures
@@ -70,7 +72,7 @@ def test_a_kernel_is_compiled_at_once_if_numba_lacks_a_private_method(
 def test_a_kernel_is_not_stored_while_another_process_compiles_it(
     fresh: Callable[[], Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(compiler, "_TURN_SECONDS", 0.01)
+    monkeypatch.setattr(compiler, "_LOCK_TIMEOUT_S", 0.01)
     kernel = fresh()
     with Path(kernel.stats.cache_path, f"{__name__}._add_up.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

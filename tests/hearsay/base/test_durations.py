@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.durations import Unit, parse_duration, whole_duration
+from hearsay.base.durations import Unit, parse_duration, parse_whole_duration
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import combinations, read_spec
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 
 
 @pytest.mark.parametrize(
@@ -48,20 +48,20 @@ def test_negative_duration_is_refused(typed: object) -> None:
 
 
 def test_fraction_is_refused_where_whole_units_are_needed() -> None:
-    assert whole_duration("1.1s", "ms") == 1_100
+    assert parse_whole_duration("1.1s", "ms") == 1_100
     with pytest.raises(BadInput, match=r"1\.5ms is not a whole number of milliseconds"):
-        whole_duration("1.5ms", "ms")
+        parse_whole_duration("1.5ms", "ms")
 
 
 def test_options_of_runs_and_workloads_take_durations() -> None:
     typed = {"workload": "lock", "time": "2m", "timeout": "1.5s", "options": {"hold-ms": "2s"}}
-    given = read_options(typed)
+    given = parse_options(typed)
     assert (given["time_s"], given["operation_timeout_ms"]) == (120, 1_500)
     assert given["workload_options"] == {"hold-ms": 2_000}
     with pytest.raises(BadInput, match="--timeout: 2 needs a unit"):
-        read_options({"timeout": 2})
+        parse_options({"timeout": 2})
     with pytest.raises(BadInput, match="keys-active: '2s' is not a whole number"):
-        read_options({"workload": "register", "options": {"keys-active": "2s"}})
+        parse_options({"workload": "register", "options": {"keys-active": "2s"}})
 
 
 def test_a_matrix_takes_durations(tmp_path: Path) -> None:

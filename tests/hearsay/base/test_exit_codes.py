@@ -7,7 +7,7 @@ import pytest
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
-from hearsay.runs.verdict_file import of_verdict
+from hearsay.runs.verdict_file import exit_code_of
 from tests.checker.verdicts import valid
 
 INVALID = Invalid((Anomaly(kind="k", source="s", evidence=(), explanation="e"),))
@@ -18,13 +18,13 @@ UNKNOWN = Inconclusive(Cause.TIME_LIMIT, "60 s")
     ("verdict", "code"), [(valid(), 0), (INVALID, 1), (UNKNOWN, 3)], ids=["valid", "bad", "unknown"]
 )
 def test_each_verdict_has_its_own_code(verdict: Verdict, code: int) -> None:
-    assert of_verdict(verdict) == code
+    assert exit_code_of(verdict) == code
 
 
 def test_a_checker_that_crashed_is_hearsays_own_failure() -> None:
     crashed = Inconclusive(Cause.CHECKER_CRASHED, "KeyError")
-    assert of_verdict(combine([valid(), UNKNOWN, crashed])) == 4
-    assert of_verdict(combine([crashed, INVALID])) == 1
+    assert exit_code_of(combine([valid(), UNKNOWN, crashed])) == 4
+    assert exit_code_of(combine([crashed, INVALID])) == 1
 
 
 def test_invalid_beats_environment_beats_unknown_beats_valid_in_any_order() -> None:

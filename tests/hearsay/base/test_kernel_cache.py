@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.kernel_cache import use_kernel_cache
+from hearsay.base.kernel_cache import use_jit_cache
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def chosen(root: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("NUMBA_CACHE_DIR", raising=False)
-    use_kernel_cache(root)
+    use_jit_cache(root)
     return Path(os.environ["NUMBA_CACHE_DIR"])
 
 
@@ -60,7 +60,7 @@ def test_a_kernel_is_compiled_anew_when_a_constant_that_it_imports_changes(
 
 def test_cache_that_the_user_chose_stays(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NUMBA_CACHE_DIR", "elsewhere")
-    use_kernel_cache(root)
+    use_jit_cache(root)
     assert os.environ["NUMBA_CACHE_DIR"] == "elsewhere"
     assert not (root / ".kernels").exists()
 
@@ -98,8 +98,8 @@ def test_kernels_run_without_a_cache_rather_than_from_a_folder_that_others_can_w
         foreign.rename(private).chmod(0o777)
     # Numba can cache no function of ``python -c``, just as if it could write nowhere.
     program = (
-        "import pathlib, numba; from hearsay.base.kernel_cache import use_kernel_cache;"
-        f"use_kernel_cache(pathlib.Path({str(read_only)!r})); numba.njit(cache=True)(lambda: 1)"
+        "import pathlib, numba; from hearsay.base.kernel_cache import use_jit_cache;"
+        f"use_jit_cache(pathlib.Path({str(read_only)!r})); numba.njit(cache=True)(lambda: 1)"
     )
     subprocess.run([sys.executable, "-c", program], check=True)
     assert not any(private.iterdir())

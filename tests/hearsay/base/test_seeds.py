@@ -1,12 +1,12 @@
-"""Tests of ``derive``, which makes a random stream from a seed and labels such as "nemesis"."""
+"""Tests of ``derive_rng``, which makes a random stream from a seed and labels such as "nemesis"."""
 
 from __future__ import annotations
 
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 
 
 def first(seed: int, *path: str) -> int:
-    return derive(seed, *path).getrandbits(64)
+    return derive_rng(seed, *path).getrandbits(64)
 
 
 def test_a_stream_is_named_by_seed_and_path() -> None:

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from hearsay.campaign.records import Findings, Ran, RanAgain, Record, Shrunk
+from hearsay.campaign.records import (
+    CampaignResults,
+    Record,
+    RerunResult,
+    ShrinkJobResult,
+    TaskResult,
+)
 from hearsay.campaign.task import Task
 
 
 def task(number: int, *, live: bool = False, seed: int | None = None) -> Task:
     given = {"workload": "register", "faults": ("kill",)}
-    return Task(number=number, live=live, seed=number if seed is None else seed, given=given)
+    return Task(
+        number=number, live=live, seed=number if seed is None else seed, given_options=given
+    )
 
 
 def ran(
@@ -17,14 +25,14 @@ def ran(
     found: tuple[str, ...] = (),
     *,
     faults: tuple[str, ...] = (),
-    sentence: str = "",
+    message: str = "",
     cause: str = "",
     run: str = "",
-) -> Ran:
-    return Ran(
+) -> TaskResult:
+    return TaskResult(
         task=number,
         verdict=verdict,
-        sentence=sentence or f"{verdict.capitalize()}: so it is",
+        sentence=message or f"{verdict.capitalize()}: so it is",
         cause=cause,
         found=found,
         faults=faults,
@@ -33,12 +41,12 @@ def ran(
     )
 
 
-def failing(number: int, *faults: str, found: str = "raft: two leaders") -> Ran:
+def failing(number: int, *faults: str, found: str = "raft: two leaders") -> TaskResult:
     return ran(number, "invalid", (found,), faults=faults, run=f"register/{number}")
 
 
-def again(number: int, attempt: int, *, found: str = "raft: two leaders") -> RanAgain:
-    return RanAgain(
+def again(number: int, attempt: int, *, found: str = "raft: two leaders") -> RerunResult:
+    return RerunResult(
         task=number,
         attempt=attempt,
         verdict="invalid" if found else "valid",
@@ -48,8 +56,8 @@ def again(number: int, attempt: int, *, found: str = "raft: two leaders") -> Ran
     )
 
 
-def shrunk(number: int, *shape: str, problem: str = "") -> Shrunk:
-    return Shrunk(
+def shrunk(number: int, *shape: str, problem: str = "") -> ShrinkJobResult:
+    return ShrinkJobResult(
         task=number,
         shape=shape,
         story=tuple(f"{n} s  {kind}" for n, kind in enumerate(shape)),
@@ -59,8 +67,8 @@ def shrunk(number: int, *shape: str, problem: str = "") -> Shrunk:
     )
 
 
-def findings(*records: Record) -> Findings:
-    made = Findings()
+def findings(*records: Record) -> CampaignResults:
+    made = CampaignResults()
     for record in records:
         made.add(record)
     return made

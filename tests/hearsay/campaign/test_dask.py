@@ -105,14 +105,14 @@ def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
         "campaign", file, "--scheduler", cluster.address, "--store", tmp_path / "runs"
     )
     victim = cluster.workers[0]
-    said = after_runs(
+    message = after_runs(
         2,
         process,
         tmp_path,
         lambda: victim.send_signal(signal.SIGKILL),
     )
     assert victim.wait(10) == -signal.SIGKILL
-    assert process.returncode == 1, said
+    assert process.returncode == 1, message
     check_complete(tmp_path)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.campaign.groups import group_findings, to_run_again, to_shrink
+from hearsay.campaign.groups import group_findings, pending_reruns, pending_shrinks
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
 
@@ -45,35 +45,39 @@ def test_proven_failures_come_before_what_is_unknown() -> None:
 def test_one_of_each_group_is_shrunk() -> None:
     found = [failing(0, "kill"), failing(1, "disk"), failing(2, found="bank: money lost")]
     groups = group_findings(findings(*found, ran(3, "inconclusive")))
-    assert [one.task for one in to_shrink(groups, 20)] == [0, 2]
-    assert [one.task for one in to_shrink(groups, 1)] == [0]
+    assert [one.task for one in pending_shrinks(groups, 20)] == [0, 2]
+    assert [one.task for one in pending_shrinks(groups, 1)] == [0]
     after = group_findings(findings(*found, shrunk(0, "kill")))
-    assert [one.task for one in to_shrink(after, 20)] == [2]
-    assert to_shrink(after, 1) == []
+    assert [one.task for one in pending_shrinks(after, 20)] == [2]
+    assert pending_shrinks(after, 1) == []
     done = group_findings(findings(*found, shrunk(0), shrunk(2)))
-    assert to_shrink(done, 20) == []
+    assert pending_shrinks(done, 20) == []
 
 
 def test_unshrinkable_run_is_tried_once() -> None:
     groups = group_findings(findings(failing(0, "kill"), shrunk(0, problem="a live run")))
-    assert to_shrink(groups, 20) == []
-    assert groups[0].shape is None
+    assert pending_shrinks(groups, 20) == []
+    assert groups[0].fault_kinds is None
 
 
 def test_only_live_failures_are_run_again_and_rated() -> None:
     tasks = {0: task(0), 1: task(1, live=True), 2: task(2, live=True)}
     found = [failing(0, "kill"), failing(1, "kill"), failing(2, "kill")]
     groups = group_findings(findings(*found))
-    assert [(one.task, n) for one, n in to_run_again(groups, tasks, 3)] == [(1, 1), (1, 2), (1, 3)]
+    assert [(one.task, n) for one, n in pending_reruns(groups, tasks, 3)] == [
+        (1, 1),
+        (1, 2),
+        (1, 3),
+    ]
     more = group_findings(findings(*found, again(1, 2), again(1, 1, found="")))
-    assert [(one.task, n) for one, n in to_run_again(more, tasks, 3)] == [(1, 3)]
-    assert (more[0].failed_again, len(more[0].again)) == (1, 2)
-    assert to_run_again(group_findings(findings(failing(0))), tasks, 3) == []
+    assert [(one.task, n) for one, n in pending_reruns(more, tasks, 3)] == [(1, 3)]
+    assert (more[0].rerun_failures, len(more[0].reruns)) == (1, 2)
+    assert pending_reruns(group_findings(findings(failing(0))), tasks, 3) == []
 
 
 def test_a_system_that_never_starts_makes_one_group() -> None:
-    said = "n0 ended; see runs/{}/server.log"
-    broken = (ran(n, "environment", cause=said.format(n)) for n in range(3))
+    message = "n0 ended; see runs/{}/server.log"
+    broken = (ran(n, "environment", cause=message.format(n)) for n in range(3))
     assert [group.signature for group in group_findings(findings(*broken))] == [
         "environment: # ended; see runs/#/server.log"
     ]

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign.known import KnownFailure, entries_for, read_known
-from hearsay.campaign.records import Ran
-from hearsay.campaign.spec import known_of, read_spec
-from hearsay.campaign.work import with_findings
+from hearsay.campaign.known import KnownFailure, format_known_entries, read_known_failures
+from hearsay.campaign.records import TaskResult
+from hearsay.campaign.spec import known_failures_of, read_spec
+from hearsay.campaign.work import apply_known_failures
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.history import History
-from hearsay.library.judged_run import JudgedRun
+from hearsay.library.judged_run import RunResult
 from hearsay.runs.options import RunOptions
 from tests.hearsay.campaign.findings import ran, task
 from tests.processes import ROOT
@@ -26,7 +26,7 @@ OPTIONS = RunOptions(
 )
 
 
-def judged(*entries: str, other: Verdict | None = None) -> Ran:
+def judged(*entries: str, other: Verdict | None = None) -> TaskResult:
     """Return the record of a run that shows "set: lost", "set: stale" and "log: lost"."""
     kinds = {"set": ("lost", "stale"), "log": ("lost",)}
     verdicts: dict[str, Verdict] = {
@@ -34,9 +34,9 @@ def judged(*entries: str, other: Verdict | None = None) -> Ran:
         for name, some in kinds.items()
     }
     verdicts |= {} if other is None else {"other": other}
-    done = JudgedRun(verdicts=verdicts, history=History(()), options=OPTIONS)
+    done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
     known = [KnownFailure(signature=name, reason="x") for name in entries]
-    return with_findings(ran(0, "invalid"), task(0), done, known)
+    return apply_known_failures(ran(0, "invalid"), task(0), done, known)
 
 
 def anomaly(kind: str, explanation: str) -> Anomaly:
@@ -79,9 +79,11 @@ def test_an_entry_with_a_signature_hides_no_other_symptom(
     entry: dict[str, Any], new: tuple[str, ...]
 ) -> None:
     both = Invalid(tuple(Anomaly("b", "wrong", symptom=name) for name in ("stale", "garbage")))
-    done = JudgedRun(verdicts={"a": both}, history=History(()), options=OPTIONS)
+    done = RunResult(verdicts={"a": both}, history=History(()), options=OPTIONS)
     assert (
-        with_findings(ran(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]).found
+        apply_known_failures(
+            ran(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]
+        ).found
         == new
     )
 
@@ -89,9 +91,9 @@ def test_an_entry_with_a_signature_hides_no_other_symptom(
 def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
     mixed = judged("set: lost", "log: lost")
     assert (mixed.verdict, mixed.found, mixed.known) == ("invalid", ("set: stale",), (0, 1))
-    said = "\n".join((mixed.sentence, *mixed.evidence))
-    assert "stale" in said
-    assert "lost" not in said
+    message = "\n".join((mixed.sentence, *mixed.evidence))
+    assert "stale" in message
+    assert "lost" not in message
 
 
 @pytest.mark.parametrize(
@@ -129,7 +131,7 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
 def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: str) -> None:
     (file := tmp_path / "known.toml").write_text(f"[[known]]\n{text}\n")
     with pytest.raises(BadInput, match=problem):
-        read_known(file, ["store.py"])
+        read_known_failures(file, ["store.py"])
 
 
 @pytest.mark.parametrize(
@@ -162,18 +164,18 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
     (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
     entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
     (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))
-    assert len(known_of(read_spec(tmp_path / "night.toml")[0])) == 2
+    assert len(known_failures_of(read_spec(tmp_path / "night.toml")[0])) == 2
 
 
 def test_pasted_entries_cover_their_runs_and_no_more(tmp_path: Path) -> None:
     (file := tmp_path / "known.toml").write_text("# Nothing yet.\n")
-    assert read_known(file, []) == ()
+    assert read_known_failures(file, []) == ()
     runs = [
         ('a: "b"', task(0), faults)
         for faults in (("kill", "pause"), ("kill",), ("connections:reset",))
     ]
-    file.write_text("\n".join(entries_for(runs)).replace('reason = ""', 'reason = "x"'))
-    assert read_known(file, ["store.py"]) == tuple(
+    file.write_text("\n".join(format_known_entries(runs)).replace('reason = ""', 'reason = "x"'))
+    assert read_known_failures(file, ["store.py"]) == tuple(
         KnownFailure(signature='a: "b"', reason="x", workload="register", faults=(kind,))
         for kind in ("kill", "connections:reset")
     )

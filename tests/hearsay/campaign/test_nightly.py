@@ -75,10 +75,12 @@ def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: in
     spec = spec_of("nightly")
     tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
     live = [task for task in tasks if task.live][:300]
-    assert {task.given["workload"] for task in live} == set(WORKLOADS)
+    assert {task.given_options["workload"] for task in live} == set(WORKLOADS)
     # A pool's runs name variants instead of their kinds, so compare what the names stand for.
     supported = catalogue_of(system).supported()
-    tried = {form for task in live for kind in task.given["faults"] for form in supported[kind]}
+    tried = {
+        form for task in live for kind in task.given_options["faults"] for form in supported[kind]
+    }
     untried = {kind for kind, forms in supported.items() if not tried.issuperset(forms)}
     assert untried == {"damage:truncate", "damage:restore"}  # No Raft node survives these.
     simulated = [task for task in tasks[: live[-1].number] if not task.live]

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.campaign.records import CampaignDirectory, Canary, InUse, undone
+from hearsay.campaign.records import CampaignDirectory, CampaignLocked, CanaryResult, pending_tasks
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
-CANARY = Canary(
+CANARY = CanaryResult(
     bug="stale-read", seed=3, found=("linearizable: nonlinearizable",), runs=4, seconds=1
 )
 ALL = (ran(0), failing(1, "kill"), again(1, 1), shrunk(1, "kill"), CANARY)
@@ -23,7 +23,7 @@ def test_everything_recorded_is_read_again(tmp_path: Path) -> None:
     with CampaignDirectory(tmp_path) as directory:
         read = directory.read_findings()
     assert read == findings(*ALL)
-    assert read.runs == {"register/1", "register/1-shrunk"}
+    assert read.run_names == {"register/1", "register/1-shrunk"}
     assert read.seconds == 5.0
 
 
@@ -52,7 +52,7 @@ def test_a_broken_line_is_named(tmp_path: Path) -> None:
 def test_of_two_records_of_one_task_the_first_counts() -> None:
     made = findings(ran(0))
     assert not made.add(failing(0))
-    assert made.ran[0].verdict == "valid"
+    assert made.by_task[0].verdict == "valid"
     assert made.add(again(0, 1))
     assert made.add(again(0, 2))
     assert not made.add(again(0, 2, found=""))
@@ -60,11 +60,11 @@ def test_of_two_records_of_one_task_the_first_counts() -> None:
 
 def test_remaining_work_keeps_its_order() -> None:
     tasks = [task(number) for number in range(4)]
-    assert undone(tasks, findings(ran(2), ran(0))) == [tasks[1], tasks[3]]
+    assert pending_tasks(tasks, findings(ran(2), ran(0))) == [tasks[1], tasks[3]]
 
 
 def test_a_campaign_is_conducted_by_one_process_at_a_time(tmp_path: Path) -> None:
-    with CampaignDirectory(tmp_path), pytest.raises(InUse, match="another process"):
+    with CampaignDirectory(tmp_path), pytest.raises(CampaignLocked, match="another process"):
         CampaignDirectory(tmp_path)
     CampaignDirectory(tmp_path).close()
 

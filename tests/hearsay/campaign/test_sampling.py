@@ -14,18 +14,18 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.campaign import work
-from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
+from hearsay.campaign.conduct import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.coverage import coverage_of
-from hearsay.campaign.jobs import Item, Run, Shrink, WorkerSettings
-from hearsay.campaign.records import TOLERATED, Findings, Ran, Record, Shrunk
-from hearsay.campaign.spec import check_task, choices_of, read_spec, spec_for, tasks_of
+from hearsay.campaign.jobs import Job, RunJob, ShrinkJob, WorkerSettings
+from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
+from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spec, tasks_of
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.cluster.tuning import LIVE_VALUES
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
-from hearsay.web.campaign_page import page
+from hearsay.web.campaign_page import render_campaign_page
 from tests.checker.verdicts import valid
 from tests.commands import hearsay
 from tests.hearsay.campaign.findings import failing, ran, shrunk
@@ -62,16 +62,16 @@ def system_in(folder: Path, more: str = "") -> str:
 
 
 def random_tasks(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
-    spec, _ = spec_for({"system": system, "seed": 7, **typed}, runs)
+    spec, _ = default_spec({"system": system, "seed": 7, **typed}, runs)
     return tuple(task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe)
 
 
 def values(tasks: Iterable[Task], field: str) -> set[Any]:
-    return {task.given.get(field) for task in tasks}
+    return {task.given_options.get(field) for task in tasks}
 
 
 def kinds(tasks: Iterable[Task]) -> set[str]:
-    return {kind for task in tasks for kind in task.given["faults"]}
+    return {kind for task in tasks for kind in task.given_options["faults"]}
 
 
 def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
@@ -83,13 +83,15 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
     assert values(first, "at_events") == {None, True}
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
-    assert {"clients": "roaming"} in [task.given.get("workload_options") for task in first]
-    assert first[0].given["settings"] == {"batch_size": "1"}, "the variant, with a partition"
-    assert any("batch_size" not in task.given.get("settings", {}) for task in first)
-    assert any("weak" in task.given.get("settings", {}) for task in tasks)
+    assert {"clients": "roaming"} in [task.given_options.get("workload_options") for task in first]
+    assert first[0].given_options["settings"] == {"batch_size": "1"}, (
+        "the variant, with a partition"
+    )
+    assert any("batch_size" not in task.given_options.get("settings", {}) for task in first)
+    assert any("weak" in task.given_options.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
     assert kinds(tasks).isdisjoint({"damage", "crash:torn", "lossy", "membership"})
-    spec, _ = spec_for({"system": system_in(tmp_path), "seed": 7}, 50)
+    spec, _ = default_spec({"system": system_in(tmp_path), "seed": 7}, 50)
     for task in tasks_of(spec, 0, choices_of(spec)):
         check_task(task)
 
@@ -116,8 +118,8 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     for field, value in (("faults", ("partition",)), ("time_s", 5), ("rate_hz", 7)):
         assert values(tasks, field) == {value}
     for task in tasks:
-        assert task.given["settings"] == {"batch-size": "3", "weak": "no"}
-        assert task.given["workload_options"] == {"clients": "pinned"}
+        assert task.given_options["settings"] == {"batch-size": "3", "weak": "no"}
+        assert task.given_options["workload_options"] == {"clients": "pinned"}
     assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
 
 
@@ -128,7 +130,7 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
         ),
         10,
     )
-    assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
+    assert values((it for it in tasks if "partition" in it.given_options["faults"]), "nodes") == {2}
 
 
 def test_calls_never_get_less_time_than_the_system_asks_for(tmp_path: Path) -> None:
@@ -141,7 +143,7 @@ def test_nothing_beyond_the_promise_is_random_tasks(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, more))
     assert kinds(tasks) == {"pause"}
     assert values(tasks, "workload") == {"register"}
-    assert not any("clients" in task.given.get("workload_options", {}) for task in tasks)
+    assert not any("clients" in task.given_options.get("workload_options", {}) for task in tasks)
     tasks = random_tasks("maelstrom", set=["bin=true"], workload="echo")
     assert "kill" not in kinds(tasks)
     assert values(tasks, "operation_timeout_ms") == {5000}, "a time-out would count against it"
@@ -172,25 +174,25 @@ def test_a_wrong_declaration_is_named(tmp_path: Path, more: str, problem: str) -
 class Workers:
     """Fake workers that give each run the result of ``outcome``."""
 
-    outcome: Callable[[int], Ran]
+    outcome: Callable[[int], TaskResult]
     count: int = 1
 
-    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
+    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
         for item in items:
-            assert isinstance(item, Run | Shrink)
+            assert isinstance(item, RunJob | ShrinkJob)
             number = item.task.number
-            yield item, self.outcome(number) if isinstance(item, Run) else shrunk(number, "kill")
+            yield item, self.outcome(number) if isinstance(item, RunJob) else shrunk(number, "kill")
 
 
-def conducted(folder: Path, outcome: Callable[[int], Ran]) -> Summary:
-    spec, text = spec_for({"system": system_in(folder, PLAIN)}, 10)
+def conducted(folder: Path, outcome: Callable[[int], TaskResult]) -> Summary:
+    spec, text = default_spec({"system": system_in(folder, PLAIN)}, 10)
     spec = replace(spec, budget=replace(spec.budget, seconds=None))
     directory, record = open_campaign(folder / "runs", None, spec, text)
     with directory:
-        it = Conductor(directory, record, Workers(outcome), Nobody())
-        ending = it.conduct()
+        it = Coordinator(directory, record, Workers(outcome), Nobody())
+        ending = it.run()
     return summarize(
-        "x/1", record, it.tasks, it.findings, it.groups(), ending=ending, ended="", seconds=1
+        "x/1", record, it.tasks, it.findings, it.groups(), end_reason=ending, ended="", seconds=1
     )
 
 
@@ -213,7 +215,9 @@ def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) 
     (coverage,) = summary.coverage
     assert coverage.reached["faults"] == ("none", "partition")
     assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
-    assert "crash:torn, damage: only with Files(tolerates_damage=...)" in page(summary)
+    assert "crash:torn, damage: only with Files(tolerates_damage=...)" in render_campaign_page(
+        summary
+    )
     assert summary.groups[0].shape == ("kill",)
 
 
@@ -225,19 +229,19 @@ def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_othe
     (file := tmp_path / "two.toml").write_text(matrix + pooled + matrix)
     choices = choices_of(spec := read_spec(file)[0])
     tasks = tasks_of(spec, 1, choices)
-    first = next(task.number for task in tasks if task.choices == 0)
-    findings = Findings(ran={first: replace(ran(first), effective=("kill",))})
+    first = next(task.number for task in tasks if task.choices_index == 0)
+    findings = CampaignResults(by_task={first: replace(ran(first), effective=("kill",))})
     (coverage,) = coverage_of(choices, tasks, findings)
     assert coverage.reached["workload"] == ("log",)
     assert coverage.reached["faults"] == ("kill:once", "kill")
 
 
 def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_path: Path) -> None:
-    spec, text = spec_for({"system": system_in(tmp_path, PLAIN)}, 10)
+    spec, text = default_spec({"system": system_in(tmp_path, PLAIN)}, 10)
     directory, first = open_campaign(tmp_path / "runs", None, spec, text)
     directory.close()
     (tmp_path / "other").mkdir()
-    other, _ = spec_for(
+    other, _ = default_spec(
         {"system": system_in(tmp_path / "other", "campaign = Campaign(nodes=())")}, 10
     )
     directory, resumed = open_campaign(tmp_path / "runs", None, other, text, resume=True)
@@ -263,7 +267,7 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     verdict: str,
     reached: tuple[str, ...],
 ) -> None:
-    spec, text = spec_for({"system": "tidied.py", "faults": fault or "none"}, 10)
+    spec, text = default_spec({"system": "tidied.py", "faults": fault or "none"}, 10)
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     task = tasks_of(spec, 0, record.choices)[0]
@@ -276,8 +280,8 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     place = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
     )
-    result = work.perform(place, Run(task=task))
-    assert isinstance(result, Ran)
+    result = work.run_job(place, RunJob(task=task))
+    assert isinstance(result, TaskResult)
     assert (result.verdict, result.effective, result.has_failed) == (verdict, reached, True)
     assert (store.root / result.run / "journal.jsonl").is_file()
 
@@ -291,7 +295,7 @@ def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
 
 
 def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
-    spec, text = spec_for({"system": "tidied.py", "faults": "tidy"}, 10)
+    spec, text = default_spec({"system": "tidied.py", "faults": "tidy"}, 10)
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     place = WorkerSettings(
@@ -299,11 +303,13 @@ def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     )
     task, failed = tasks_of(spec, 0, record.choices)[0], store.find("latest").path
     name = f"{failed.parent.name}/{failed.name}"
-    result = work.perform(
+    result = work.run_job(
         place,
-        Shrink(task=task, signature="linearizable: nonlinearizable: value-from-nowhere", run=name),
+        ShrinkJob(
+            task=task, signature="linearizable: nonlinearizable: value-from-nowhere", run=name
+        ),
     )
-    assert isinstance(result, Shrunk)
+    assert isinstance(result, ShrinkJobResult)
     assert (result.problem, result.shape) == ("", ("tidy",))
     assert (store.root / result.run / "schedule.toml").is_file()
 
@@ -346,7 +352,7 @@ def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
     tmp_path: Path,
 ) -> None:
     tasks = pooled(tmp_path, '["pause", "disk", "crash:torn"]', system=system_in(tmp_path))
-    mixes = [task.given["faults"] for task in tasks]
+    mixes = [task.given_options["faults"] for task in tasks]
     variants = {"disk:full", "disk:quota", "disk:slow", "disk:read-only", "disk:fail-sync"}
     assert kinds(tasks[:2]) == kinds(tasks) == {"pause", *variants}  # It tolerates no damage.
     assert {first for first, *others in mixes if others} == {"pause"}
@@ -358,7 +364,7 @@ def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Pat
     first = pooled(tmp_path, '["partition", "kill"]')[:8]
     for name, texts in LIVE_VALUES.items():
         assert {getattr(task.system(), name) for task in first} >= set(texts)
-    assert all(f"--set {it}=" in first[0].command() for it in first[0].given["settings"])
+    assert all(f"--set {it}=" in first[0].command() for it in first[0].given_options["settings"])
 
 
 def test_faults_on_the_command_line_replace_a_pool(tmp_path: Path) -> None:
@@ -389,7 +395,7 @@ def test_a_wrong_setting_is_blamed_on_where_it_was_given(tmp_path: Path, setting
 @pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
 def test_leases_never_meet_clocks_of_the_wrong_rate(tmp_path: Path, typed: dict[str, str]) -> None:
     tasks = pooled(tmp_path, '["kill", "clock"]', **typed)
-    leased = [task for task in tasks if task.given.get("reads") == "lease"]
+    leased = [task for task in tasks if task.given_options.get("reads") == "lease"]
     assert kinds(leased).isdisjoint({"clock", "clock:rate"})
     assert bool(leased) != ("faults" in typed)
     assert (leased == tasks) == ("reads" in typed)

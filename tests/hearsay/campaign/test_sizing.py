@@ -6,8 +6,8 @@ import pytest
 
 from hearsay.base.errors import BadOption
 from hearsay.base.names import SECOND
-from hearsay.campaign.sizing import sizes_for
-from hearsay.campaign.spec import choices_of, spec_for, tasks_of
+from hearsay.campaign.sizing import durations_for
+from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.lab.cluster.system import GossipRaft
@@ -34,13 +34,13 @@ UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
 def test_runs_are_sized_by_the_failovers_of_their_failure_modes(
     faults: str, seen: list[tuple[str, bool, int]], sizes: dict[str, float]
 ) -> None:
-    task = Task(number=0, live=True, seed=0, given={"faults": (faults,), "time_s": 18})
+    task = Task(number=0, live=True, seed=0, given_options={"faults": (faults,), "time_s": 18})
     attempts = [
         FailoverAttempt(kind=kind, has_failed_over=has_failed_over, duration_ns=seconds * SECOND)
         for kind, has_failed_over, seconds in seen
     ]
-    assert sizes_for(task, attempts, seconds_left=300, may_lengthen=True) == sizes
-    assert "time_s" not in sizes_for(task, attempts, seconds_left=300, may_lengthen=False)
+    assert durations_for(task, attempts, seconds_left=300, may_lengthen=True) == sizes
+    assert "time_s" not in durations_for(task, attempts, seconds_left=300, may_lengthen=False)
 
 
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])
@@ -59,10 +59,10 @@ def test_a_fault_time_that_would_be_cut_is_refused(time_s: float, at_events: boo
 
 def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
-    spec, _ = spec_for(typed, 45)
+    spec, _ = default_spec(typed, 45)
     for task in tasks_of(spec, 1, choices_of(spec)):
         assert {it.duration_ns for it in resolve(task.options()).schedule.steps[:-1]} == {
             30 * SECOND
         }
     with pytest.raises(BadOption, match="--budget"):
-        choices_of(spec_for(typed, 20)[0])
+        choices_of(default_spec(typed, 20)[0])

@@ -41,7 +41,7 @@ seeds = { fresh = 2 }
 
 
 def tasks(tmp_path: Path, text: str = GOOD) -> tuple[Task, ...]:
-    return tasks_of(read_spec(written(tmp_path, text))[0], first_fresh=1000)
+    return tasks_of(read_spec(written(tmp_path, text))[0], first_fresh_seed=1000)
 
 
 def test_a_matrix_takes_maelstroms_spellings(tmp_path: Path) -> None:
@@ -57,7 +57,10 @@ def test_a_matrix_takes_maelstroms_spellings(tmp_path: Path) -> None:
 def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path) -> None:
     typed = {"set": ["log_keep=1"], "rate": 50}
     made = tasks_of(read_spec(written(tmp_path, GOOD), typed)[0], 1000)
-    seen = {(task.live, "settings" in task.given, task.given["rate_hz"]) for task in made}
+    seen = {
+        (task.live, "settings" in task.given_options, task.given_options["rate_hz"])
+        for task in made
+    }
     assert seen == {(True, True, 50), (False, False, 50)}
     with pytest.raises(BadInput, match="--set: simulated runs do not have this option"):
         read_spec(written(tmp_path, GOOD.rpartition("[[matrix]]")[0]), typed)
@@ -66,7 +69,7 @@ def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path
 def test_matrices_share_the_time_by_their_weights(tmp_path: Path) -> None:
     matrix = '[[matrix]]\nworld = "simulated"\nseeds = "0..99"\nnodes = {}\nshare = {}\n'
     first = tasks(tmp_path, matrix.format(3, 1) + matrix.format(5, 0.25))[:50]
-    assert Counter(task.given["nodes"] for task in first) == {3: 40, 5: 10}
+    assert Counter(task.given_options["nodes"] for task in first) == {3: 40, 5: 10}
 
 
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
@@ -74,7 +77,7 @@ def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     assert [task.number for task in made] == list(range(82))
     simulated = [task for task in made if not task.live]
     assert len({task.title for task in simulated}) == 2 * 2 * 2 * 10
-    assert {task.given["faults"] for task in simulated} == {("partition", "kill"), ()}
+    assert {task.given_options["faults"] for task in simulated} == {("partition", "kill"), ()}
     assert [task.seed for task in made if task.live] == [1000, 1001]
     assert tasks(tmp_path) == made
 
@@ -82,7 +85,7 @@ def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
 def test_whenever_time_is_up_everything_was_looked_at_alike(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     for end in range(8, len(made)):
-        counts = Counter(str(task.given) for task in made[:end] if not task.live).values()
+        counts = Counter(str(task.given_options) for task in made[:end] if not task.live).values()
         assert max(counts) - min(counts) <= 1
     live = [task.number for task in made if task.live]
     assert live == [4, 14], "17 s each, as 8 or 9 simulated runs of 2 s"
@@ -206,7 +209,7 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
 @pytest.mark.parametrize("path", sorted((ROOT / "campaigns").glob("*.toml")), ids=lambda p: p.stem)
 def test_the_campaigns_that_come_along_can_be_run(path: Path) -> None:
     spec, _ = read_spec(path)
-    assert tasks_of(spec, first_fresh=1)
+    assert tasks_of(spec, first_fresh_seed=1)
 
 
 def test_damage_is_random_only_for_a_system_that_tolerates_it(tmp_path: Path) -> None:
@@ -226,8 +229,10 @@ def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
     spec, text = read_spec(file, typed)
     tasks = tasks_of(spec, 7)
     assert [(it.live, it.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
-    assert {(it.given["workload"], it.given["nodes"]) for it in tasks} == {("append", 5)}
-    assert tasks[2].given["workload_options"] == {
+    assert {(it.given_options["workload"], it.given_options["nodes"]) for it in tasks} == {
+        ("append", 5)
+    }
+    assert tasks[2].given_options["workload_options"] == {
         "clients": "roaming",
         "retries": "exactly-once",
         "refused-percent": 10,  # The cluster's default.

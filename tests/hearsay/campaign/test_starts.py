@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.conduct import CannotRun, Conductor, open_campaign
+from hearsay.campaign.conduct import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.coverage import coverage_of
-from hearsay.campaign.jobs import Item, Run
+from hearsay.campaign.jobs import Job, RunJob
 from hearsay.campaign.records import Record
-from hearsay.campaign.spec import spec_for
+from hearsay.campaign.spec import default_spec
 from hearsay.campaign.task import Task
 from hearsay.campaign.work import failure_record
 from tests.hearsay.campaign.findings import ran
@@ -39,20 +39,20 @@ class Workers:
     count: int = 1
     made: list[Task] = field(default_factory=list)
 
-    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
+    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
         for item in items:
-            assert isinstance(item, Run)
+            assert isinstance(item, RunJob)
             self.made.append(task := item.task)
             yield item, failure_record(item, "no", 1) if self.fails(task) else ran(task.number)
 
 
 def dropped(folder: Path, workers: Workers) -> dict[str, str]:
     (folder / "store.py").write_text(SYSTEM)
-    spec, text = spec_for({"system": str(folder / "store.py"), "seed": 1}, 60)
+    spec, text = default_spec({"system": str(folder / "store.py"), "seed": 1}, 60)
     directory, record = open_campaign(folder / "runs", None, spec, text)
     with directory:
-        (conductor := Conductor(directory, record, workers, Nobody())).conduct()
-    [coverage] = coverage_of(record.choices, conductor.tasks, conductor.findings)
+        (coordinator := Coordinator(directory, record, workers, Nobody())).run()
+    [coverage] = coverage_of(record.choices, coordinator.tasks, coordinator.findings)
     return coverage.dropped
 
 
@@ -75,7 +75,9 @@ def test_no_value_is_tried_alone_once_the_time_is_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     workers = Workers(lambda task: task.number == 1)
-    monkeypatch.setattr(Conductor, "seconds", property(lambda _: 600 if workers.made[1:] else 0))
+    monkeypatch.setattr(
+        Coordinator, "elapsed_s", property(lambda _: 600 if workers.made[1:] else 0)
+    )
     assert dropped(tmp_path, workers) == {}
     assert [task.number for task in workers.made] == [0, 1]
 
@@ -84,7 +86,7 @@ def test_no_value_is_tried_alone_once_the_time_is_over(
 def test_a_system_that_never_starts_ends_the_campaign(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, elapsed_s: int
 ) -> None:
-    monkeypatch.setattr(Conductor, "seconds", elapsed_s)
+    monkeypatch.setattr(Coordinator, "elapsed_s", elapsed_s)
     workers = Workers(lambda _: True)
     with pytest.raises(CannotRun):
         dropped(tmp_path, workers)

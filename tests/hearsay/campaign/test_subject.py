@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.code_under_test import Subject
+from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.groups import group_findings
 from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import tasks_of
 from hearsay.nemesis.schedule import encode
 from hearsay.planning.resolve import resolve
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, ran
 from tests.hearsay.campaign.test_conduct import opened
@@ -50,7 +50,7 @@ def commit() -> str:
     return git("rev-parse", "--short=12", "HEAD")
 
 
-def begun(file: Path = FILE) -> tuple[Path, Subject]:
+def begun(file: Path = FILE) -> tuple[Path, CodeUnderTest]:
     directory, record = opened(file)
     directory.close()
     return directory.path, record.subject
@@ -99,7 +99,7 @@ def test_paths_and_commit_do_not_depend_on_the_current_directory(
 def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Path) -> None:
     directory, record = opened(FILE)
     options, store = tasks_of(record.spec, 0)[0].options(), Path("runs")
-    run = RunStore(store).create(record_of(options, "", (), 0))
+    run = RunStore(store).create(new_record(options, "", (), 0))
     run.schedule.write_bytes(encode(resolve(options).schedule))
     failure = ran(0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve())))
     with directory:

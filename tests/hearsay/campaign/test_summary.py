@@ -13,34 +13,34 @@ from markdown_it import MarkdownIt
 from msgspec.structs import replace
 from rich.console import Console
 
-from hearsay.campaign.code_under_test import Subject
+from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.for_ci import markdown
 from hearsay.campaign.groups import group_findings
 from hearsay.campaign.junit import junit
 from hearsay.campaign.known import KnownFailure
-from hearsay.campaign.records import CampaignRecord, Canary, Record
+from hearsay.campaign.records import CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import Matrix, Spec
-from hearsay.campaign.summary import Ending, Summary, is_finished, read_summary, summarize
+from hearsay.campaign.summary import EndReason, Summary, is_finished, read_summary, summarize
 from hearsay.campaign.task import Task
-from hearsay.campaign.wording import sentence, warnings
+from hearsay.campaign.wording import describe_results, warnings
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.checker.outages import Impact
-from hearsay.cli.running.campaign_output import say_summary
-from hearsay.web.campaign_page import page
+from hearsay.cli.running.campaign_output import print_summary
+from hearsay.web.campaign_page import render_campaign_page
 from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
 
-CAUGHT = Canary(bug="stale-read", seed=3, found=("linearizable: x",), runs=4, seconds=1.0)
-MISSED = Canary(bug="stale-read", seed=None, found=(), runs=50, seconds=1.0)
+CAUGHT = CanaryResult(bug="stale-read", seed=3, found=("linearizable: x",), runs=4, seconds=1.0)
+MISSED = CanaryResult(bug="stale-read", seed=None, found=(), runs=50, seconds=1.0)
 HOSTILE = "<script>alert('1')</script>\x07\u202e"
 
 
 def summary(
     *records: Record,
-    ending: Ending = Ending.COMPLETE,
+    ending: EndReason = EndReason.COMPLETE,
     canary: str = "stale-read",
     tasks: int = 4,
     entries: tuple[KnownFailure, ...] = (),
-    subject: Subject | None = None,
+    subject: CodeUnderTest | None = None,
     calm: Sequence[Task] = (),
 ) -> Summary:
     known = findings(*records)
@@ -52,7 +52,7 @@ def summary(
         started="2026-01-02T03:04:05Z",
         commit=None,
         known=entries,
-        subject=subject or Subject(),
+        subject=subject or CodeUnderTest(),
     )
     return summarize(
         "small/1",
@@ -60,7 +60,7 @@ def summary(
         [task(number, live=number == 1) for number in range(tasks)] + list(calm),
         known,
         group_findings(known),
-        ending=ending,
+        end_reason=ending,
         ended="2026-01-02T03:04:06Z",
         seconds=12.34,
     )
@@ -99,8 +99,8 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
     runs = [ran(number, "no-effect" if number in spared else "valid") for number in range(41)]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
     assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
-    assert sentence(made).endswith(said)
-    assert said in page(made)
+    assert describe_results(made).endswith(said)
+    assert said in render_campaign_page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
     assert len(cases.findall(".//skipped")) == len(spared)
     errors = [case.attrib["classname"] for case in cases.findall(".//error/..")]
@@ -112,25 +112,25 @@ def test_without_a_canary_none_is_missed() -> None:
 
 
 def test_a_campaign_that_was_broken_off_is_unknown_at_best() -> None:
-    assert summary(ran(0), CAUGHT, ending=Ending.INTERRUPTED).exit_code == 3
-    assert summary(failing(0), CAUGHT, ending=Ending.INTERRUPTED).exit_code == 1
+    assert summary(ran(0), CAUGHT, ending=EndReason.INTERRUPTED).exit_code == 3
+    assert summary(failing(0), CAUGHT, ending=EndReason.INTERRUPTED).exit_code == 1
 
 
 def test_a_campaign_that_made_no_live_run_is_inconclusive() -> None:
-    cut_short = summary(ran(0), ran(2), CAUGHT, ending=Ending.BUDGET_SPENT)
+    cut_short = summary(ran(0), ran(2), CAUGHT, ending=EndReason.BUDGET_SPENT)
     assert cut_short.exit_code == 3
-    said = "Nothing wrong was found in 2 of 4 runs, but no live run was made."
-    assert sentence(cut_short) == said
-    both = summary(ran(0), ran(1), CAUGHT, ending=Ending.BUDGET_SPENT)  # Task 1 is live.
+    message = "Nothing wrong was found in 2 of 4 runs, but no live run was made."
+    assert describe_results(cut_short) == message
+    both = summary(ran(0), ran(1), CAUGHT, ending=EndReason.BUDGET_SPENT)  # Task 1 is live.
     assert both.exit_code == 0
-    assert sentence(both) == "Nothing wrong was found in 2 of 4 runs."
+    assert describe_results(both) == "Nothing wrong was found in 2 of 4 runs."
 
 
 def test_a_campaign_that_judged_no_run_with_faults_is_inconclusive() -> None:
-    calm = [Task(number=2, live=True, seed=2, given={"faults": ()})]
+    calm = [Task(number=2, live=True, seed=2, given_options={"faults": ()})]
     made = summary(ran(0), ran(2), CAUGHT, tasks=2, calm=calm)
     assert made.exit_code == 3
-    assert sentence(made).endswith(", but no live run with faults was judged.")
+    assert describe_results(made).endswith(", but no live run with faults was judged.")
     assert summary(ran(0), ran(1), ran(2), CAUGHT, tasks=2, calm=calm).exit_code == 0
 
 
@@ -142,17 +142,17 @@ def test_an_entry_names_the_faults_that_shrinking_left_or_else_all() -> None:
 
 def test_only_what_came_to_its_end_is_finished(tmp_path: Path) -> None:
     assert not is_finished(tmp_path)
-    for ending in Ending:
+    for ending in EndReason:
         made = summary(ran(0), ending=ending)
         (tmp_path / "summary.json").write_bytes(msgspec.json.encode(made))
         assert read_summary(tmp_path) == made
-        assert is_finished(tmp_path) == (ending is not Ending.INTERRUPTED)
+        assert is_finished(tmp_path) == (ending is not EndReason.INTERRUPTED)
     (tmp_path / "summary.json").write_text("{")
     assert not is_finished(tmp_path)
 
 
 def test_the_page_says_what_failed_why_and_how_to_see_it_again() -> None:
-    made = page(
+    made = render_campaign_page(
         summary(
             failing(1, "kill", "pause"),
             failing(2, "kill", "pause"),
@@ -179,11 +179,11 @@ def test_a_run_that_was_hardly_shrunk_does_not_fill_the_page() -> None:
 
 
 def test_a_missed_canary_is_said_aloud() -> None:
-    assert sentence(summary(ran(0), ran(1), MISSED)).endswith("but the self-test failed.")
-    assert "They missed it in 50 runs" in page(summary(ran(0), MISSED))
+    assert describe_results(summary(ran(0), ran(1), MISSED)).endswith("but the self-test failed.")
+    assert "They missed it in 50 runs" in render_campaign_page(summary(ran(0), MISSED))
 
 
-@pytest.mark.parametrize("render", [page, markdown])
+@pytest.mark.parametrize("render", [render_campaign_page, markdown])
 def test_the_self_test_stands_below_real_failures_and_only_if_there_was_one(
     render: Callable[[Summary], str],
 ) -> None:
@@ -193,8 +193,8 @@ def test_the_self_test_stands_below_real_failures_and_only_if_there_was_one(
 
 
 def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
-    hostile = ran(0, "invalid", (HOSTILE,), sentence=HOSTILE, run=HOSTILE)
-    made = page(summary(hostile))
+    hostile = ran(0, "invalid", (HOSTILE,), message=HOSTILE, run=HOSTILE)
+    made = render_campaign_page(summary(hostile))
     assert "<script" not in made
     assert "\x07" not in made
     assert "\u202e" not in made
@@ -265,20 +265,24 @@ def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
 def test_every_form_shows_the_conditions_of_a_known_failure() -> None:
     entry = replace(ENTRIES[0], nodes=1, set={"sync": False})
     made = summary(LISTED, entries=(entry,))
-    for said in (page(made), markdown(made), junit(made, [task(1)], findings(LISTED)).decode()):
-        assert "raft: lost write if nodes = 1, set.sync = false" in said
+    for message in (
+        render_campaign_page(made),
+        markdown(made),
+        junit(made, [task(1)], findings(LISTED)).decode(),
+    ):
+        assert "raft: lost write if nodes = 1, set.sync = false" in message
 
 
-@pytest.mark.parametrize("render", [page, markdown])
+@pytest.mark.parametrize("render", [render_campaign_page, markdown])
 def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary], str]) -> None:
     first = replace(ran(0, faults=("kill",)), checked=("bank",), invariants=("log matching",))
-    said = render(summary(first, ran(1, faults=("kill", "pause"))))
+    message = render(summary(first, ran(1, faults=("kill", "pause"))))
     for tested in (
         "1 valid; faults: kill (1 run), pause (1 run)",  # Live and simulated runs count apart.
         "bank (1 run)",
         "log matching; not exercised: a",
     ):
-        assert tested in said
+        assert tested in message
     assert "invariants" not in render(summary(ran(0))).lower()
 
 
@@ -296,22 +300,31 @@ def test_a_campaign_needs_a_failover_and_every_form_has_the_same_warnings(
     runs = attempted(0, "pause", fails_over=False), attempted(1, fails_over=fails_over)
     made = summary(*runs, CAUGHT)
     assert made.exit_code == code
-    say_summary(console := Console(record=True, width=1000), made, tmp_path)
+    print_summary(console := Console(record=True, width=1000), made, tmp_path)
     cases = junit(made, [task(0), task(1)], findings(*runs)).decode()
     (warning,) = warnings(made)
-    for shown in (console.export_text(), markdown(made), unescape(page(made)), cases):
+    for shown in (
+        console.export_text(),
+        markdown(made),
+        unescape(render_campaign_page(made)),
+        cases,
+    ):
         assert warning in shown
 
 
 def test_the_failover_of_one_system_says_nothing_of_another() -> None:
-    other = Task(number=2, live=True, seed=2, given={"system": "etcd"})
+    other = Task(number=2, live=True, seed=2, given_options={"system": "etcd"})
     runs = ran(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
     assert summary(*runs, CAUGHT, tasks=2, calm=[other]).exit_code == 3
 
 
 def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:
-    told = summary(ran(0), subject=Subject(commit="abc123+", versions={"db.py": "9.8.7"}))
-    for render in (page, markdown, lambda made: junit(made, [], findings()).decode()):
+    told = summary(ran(0), subject=CodeUnderTest(commit="abc123+", versions={"db.py": "9.8.7"}))
+    for render in (
+        render_campaign_page,
+        markdown,
+        lambda made: junit(made, [], findings()).decode(),
+    ):
         assert all(word in render(told) for word in ("abc123+", "9.8.7", "Hearsay"))
         assert "commit" not in render(summary(ran(0))).lower()
 
@@ -323,9 +336,9 @@ def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:
 def test_markdown_shows_hostile_text_only_as_code(attack: str) -> None:
     def shape(text: str) -> list[str]:
         """Return the markup, and the text outside of code."""
-        bad = replace(ran(0, "invalid", (text,), sentence=text, run=text), evidence=(text,))
-        story = replace(shrunk(0), story=(text,))
-        made = summary(bad, story, subject=Subject(versions={"db.py": text}))
+        bad = replace(ran(0, "invalid", (text,), message=text, run=text), evidence=(text,))
+        narrative = replace(shrunk(0), story=(text,))
+        made = summary(bad, narrative, subject=CodeUnderTest(versions={"db.py": text}))
         tokens = (it for one in MarkdownIt().parse(markdown(made)) for it in one.children or [one])
         code = {"fence", "code_inline", "paragraph_open", "paragraph_close"}
         return [f"{it.type} {it.content}" for it in tokens if it.type not in code]

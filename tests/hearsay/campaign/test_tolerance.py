@@ -7,9 +7,9 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from hearsay import JudgedRun
+from hearsay import RunResult
 from hearsay.base.names import Nanos
-from hearsay.campaign.records import CODES, NO_EFFECT
+from hearsay.campaign.records import EXIT_CODES, NO_EFFECT
 from hearsay.campaign.work import verdict_in_campaign
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
@@ -24,13 +24,15 @@ OF_ANSWERS = {Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS}
 
 
 def verdict_of(*causes: Cause, is_random: bool = True, has_faults: bool = True) -> str:
-    run = JudgedRun(
+    run = RunResult(
         verdicts={cause.name: Inconclusive(cause, "") for cause in causes},
         history=History(()),
         options=RunOptions(seed=0),
         events=(KILL,) if has_faults else (),
     )
-    return verdict_in_campaign(run, replace(task(0, live=True), choices=0 if is_random else None))
+    return verdict_in_campaign(
+        run, replace(task(0, live=True), choices_index=0 if is_random else None)
+    )
 
 
 @pytest.mark.parametrize(
@@ -42,7 +44,7 @@ def test_a_tolerated_cause_hides_no_other(
 ) -> None:
     for causes in (*permutations(Cause, 1), *permutations(Cause, 2)):
         verdict = verdict_of(*causes, is_random=is_random, has_faults=has_faults)
-        assert (verdict not in CODES) == tolerated.issuperset(causes), causes
+        assert (verdict not in EXIT_CODES) == tolerated.issuperset(causes), causes
         assert (verdict == "environment") != {Cause.CHECKER_CRASHED, Cause.NOT_RUN}.isdisjoint(
             causes
         )

@@ -38,12 +38,12 @@ from tests.sampling import deep_after
 def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -> None:
     (tmp_path / "mine.py").touch()
     stored(tmp_path / "runs", RunOptions(seed=7), valid())
-    asked = {
+    requested = {
         "_HEARSAY_COMPLETE": "complete_bash",
         "COMP_WORDS": typed,
         "COMP_CWORD": str(typed.count(" ")),
     }
-    assert python(*command()[1:], cwd=tmp_path, **asked).split() == completed
+    assert python(*command()[1:], cwd=tmp_path, **requested).split() == completed
 
 
 TEXTS = (str, str | None, list[str] | None)

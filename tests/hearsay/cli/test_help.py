@@ -10,7 +10,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.cli.main import app
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from tests.commands import hearsay_here
 
 
@@ -37,9 +37,9 @@ def test_help_is_whole_and_fits(path: tuple[str, ...], monkeypatch: pytest.Monke
     assert (done.returncode, done.stdout) == (0, hearsay_here(*path, "--help").stdout)
     assert max(map(len, done.stdout.splitlines())) < 80
     assert not re.search(r"<\w+>|\{\w+\}|\b(TEXT|INTEGER|FLOAT|PATH)\b|\w-\n", done.stdout)
-    said = " ".join(done.stdout.split())
+    message = " ".join(done.stdout.split())
     for part in (command, *command.params):
-        assert " ".join(part.help.split()) in said
+        assert " ".join(part.help.split()) in message
     for name, below in getattr(command, "commands", {}).items():
         summary = re.escape(below.help.splitlines()[0])
         assert re.search(rf"^  {name} +{summary}$", done.stdout, re.MULTILINE)
@@ -67,15 +67,15 @@ def test_a_group_without_a_command_shows_its_help() -> None:
 
 def test_every_option_that_takes_a_time_takes_a_duration() -> None:
     timed = re.compile(r"--(budget|time|timeout|within|from|staleness-max)")
-    asked = [(path, one) for path, one in OPTIONS if timed.fullmatch(one.opts[0])]
-    assert [path for path, one in asked if one.metavar != "DURATION"] == []
+    requested = [(path, one) for path, one in OPTIONS if timed.fullmatch(one.opts[0])]
+    assert [path for path, one in requested if one.metavar != "DURATION"] == []
     for path, one in ((path, one) for path, one in OPTIONS if one.metavar == "DURATION"):
         flag, command = one.opts[0], COMMANDS[path]
         needs_unit = flag in ("--timeout", "--within")
         for typed, meant in [("1m30s", 90_000)] if needs_unit else [("1m30s", 90), ("7", 7)]:
             value = command.make_context("x", [flag, typed]).params[one.name]
             if isinstance(value, str):  # The options of a run are parsed later.
-                (value,) = read_options({one.name: value}).values()
+                (value,) = parse_options({one.name: value}).values()
             assert value == meant
         for typed, problem in [
             ("5x", "'5x' is not a duration; write it like"),

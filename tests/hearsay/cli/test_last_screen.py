@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
@@ -36,7 +36,7 @@ def test_check_leaves_a_long_explanation_to_explain(
 
 
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
-    plan = draw_plan(0, {"bug": "stale-read", "time_s": 5.0})
+    plan = sample_plan(0, {"bug": "stale-read", "time_s": 5.0})
     run = store_run(store := tmp_path / "it's my store", simulate(plan))
     for verb, suggested in (("explain", "check"), ("check", "log")):
         done = hearsay_here(verb, "latest", "--store", store)

@@ -116,8 +116,8 @@ def test_all_sources_are_merged_by_time(run: RunDirectory, history: History) -> 
         "a simulation stores neither"
     )
     ended = sum(op.completed != FOREVER for op in history.ops)
-    said = sum(line.source == "operations" for line in log)
-    assert len(history.ops) + ended <= said <= 2 * len(history.ops)
+    message = sum(line.source == "operations" for line in log)
+    assert len(history.ops) + ended <= message <= 2 * len(history.ops)
     faults = [e for e in read_journal(run.journal).events if isinstance(e, FaultBegan)]
     begun = [line for line in log if line.source == "faults" and "begins" in line.text]
     assert [line.at for line in begun] == [fault.time for fault in faults]
@@ -147,8 +147,8 @@ def test_a_nodes_log_is_told_on_the_clock_of_the_run(run: RunDirectory, tmp_path
     text = f"{json.dumps(line)}\nTraceback: a program's own words\n"
     (copy / "nodes" / "n1" / "server.log").write_text(text, encoding="utf-8")
     log = read_run_log(RunDirectory(copy))
-    said, untimed = (line for line in log if line.source == "log")
-    assert (said.at, said.who, said.text) == (2_500_000_000, "n1", "info: hello (x=1)")
+    message, untimed = (line for line in log if line.source == "log")
+    assert (message.at, message.who, message.text) == (2_500_000_000, "n1", "info: hello (x=1)")
     assert (untimed.at, untimed.text) == (FOREVER, "Traceback: a program's own words")
 
 
@@ -168,9 +168,9 @@ def test_the_lines_of_any_log_can_be_selected(run: RunDirectory, tmp_path: Path)
     assert listed("--who n0") == [(10**9, "[red]one"), (2 * 10**9, "two"), (None, "last of n0")]
     assert listed("--from 1.5") == [(2 * 10**9, "two")]
     assert listed("--who n1") == [(None, "[red]one"), (None, "two"), (None, "last of n1")]
-    said = hearsay_here("log", tmp_path, "--only", "log", "--to", "1.5").stdout
-    assert "[red]one" in said
-    assert "4 log lines without a time" in said
+    message = hearsay_here("log", tmp_path, "--only", "log", "--to", "1.5").stdout
+    assert "[red]one" in message
+    assert "4 log lines without a time" in message
 
 
 def test_the_node_of_a_call_is_listed_exported_and_read_back(tmp_path: Path) -> None:
@@ -184,9 +184,9 @@ def test_the_node_of_a_call_is_listed_exported_and_read_back(tmp_path: Path) -> 
     for to in ("perfetto", "csv", "edn"):
         hearsay_here("export", file, "--to", to, "--out", tmp_path / f"out.{to}")
         assert all(node in (tmp_path / f"out.{to}").read_text() for node in ("alpha", "beta")), to
-    said = hearsay_here("log", tmp_path / "out.edn", "--node", "beta").stdout
-    assert "beta" in said
-    assert "alpha" not in said
+    message = hearsay_here("log", tmp_path / "out.edn", "--node", "beta").stdout
+    assert "beta" in message
+    assert "alpha" not in message
 
 
 def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
@@ -267,7 +267,7 @@ def test_report_of_a_file_is_written_again_when_the_file_has_changed(
 
 
 def test_explanation_of_a_run_begins_with_its_statistics_and_faults(store: Path) -> None:
-    said = hearsay_here("explain", "--store", store).stdout
-    assert said.index("p99 ms") < said.index("what it did") < said.index("\nValid: ")
+    message = hearsay_here("explain", "--store", store).stdout
+    assert message.index("p99 ms") < message.index("what it did") < message.index("\nValid: ")
     shown = json.loads(hearsay_here("explain", "--json", "--store", store).stdout)
     assert all(shown[field] for field in ("command", "operations", "faults", "checkers"))

@@ -7,10 +7,10 @@ import shlex
 import pytest
 from typer.main import get_command
 
-from hearsay.cli.maelstrom_flags import translate
+from hearsay.cli.maelstrom_flags import translate_maelstrom_args
 from hearsay.cli.main import app
 from hearsay.runs.options import OPTIONS
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 
 
 @pytest.mark.parametrize("command", ["run", "test"])
@@ -20,9 +20,9 @@ def test_maelstroms_command_is_translated_to_one_that_is_accepted(command: str) 
         " --log-stderr --nemesis partition --availability total --consistency-models read-committed"
         " --key-count 3 --max-txn-length 2 --max-writes-per-key 9 --latency 100"
     )
-    _, ours, remark = translate([command, *shlex.split(typed)])
+    _, ours, remark = translate_maelstrom_args([command, *shlex.split(typed)])
     parsed = get_command(app).commands["run"].make_context("run", shlex.split(ours)[2:])  # type: ignore[attr-defined]
-    given = read_options(
+    given = parse_options(
         {one.identifier: parsed.params[one.identifier] for one in OPTIONS.values()}
     )
     assert given["system"] == "maelstrom"
@@ -35,4 +35,4 @@ def test_maelstroms_command_is_translated_to_one_that_is_accepted(command: str) 
 
 @pytest.mark.parametrize("typed", ["", "run --nodez 3", "check --bin x"])
 def test_other_mistakes_get_no_translation(typed: str) -> None:
-    assert translate(typed.split()) == []
+    assert translate_maelstrom_args(typed.split()) == []

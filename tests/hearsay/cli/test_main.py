@@ -69,16 +69,16 @@ print(json.dumps(codes))
 def test_only_a_verdict_ends_a_command_with_0_or_1(
     ended: dict[str, tuple[int, str]], raised: str
 ) -> None:
-    code, said = ended[raised]
+    code, message = ended[raised]
     assert code == ENDINGS[raised]
-    assert said.count("\n") == (0 if raised.startswith(("typer", "Keyboard")) else 1)
+    assert message.count("\n") == (0 if raised.startswith(("typer", "Keyboard")) else 1)
 
 
 def test_an_error_of_ours_keeps_its_traceback_in_a_file(
     ended: dict[str, tuple[int, str]],
 ) -> None:
-    _, said = ended["ValueError('two\\nlines')"]
-    line, _, file = said.strip().partition("; please report it, and attach the traceback: ")
+    _, message = ended["ValueError('two\\nlines')"]
+    line, _, file = message.strip().partition("; please report it, and attach the traceback: ")
     assert line == "hearsay: a bug in Hearsay, so there is no verdict: ValueError: two: lines"
     assert "in raise_it" in Path(file).read_text()
 

@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from hearsay.cli.manual import find_page, pages
-from hearsay.cli.markdown import Page
+from hearsay.cli.markdown import MarkdownPage
 from tests.commands import hearsay_here
 from tests.tidy.source_tree import ROOT, python_files, relative
 
@@ -31,9 +31,9 @@ def shipped_texts() -> Iterator[tuple[str, str]]:
 
 
 def test_pages_are_listed_with_their_titles() -> None:
-    said = hearsay_here("docs").stdout
-    assert re.search(r"^databases/etcd +etcd$", said, re.MULTILINE)
-    assert all(re.search(rf"^{name}  +\S", said, re.MULTILINE) for name in pages())
+    message = hearsay_here("docs").stdout
+    assert re.search(r"^databases/etcd +etcd$", message, re.MULTILINE)
+    assert all(re.search(rf"^{name}  +\S", message, re.MULTILINE) for name in pages())
 
 
 @pytest.mark.parametrize(
@@ -58,18 +58,18 @@ def test_other_files_are_no_pages(name: str) -> None:
 
 
 def test_the_reference_tells_what_each_name_is() -> None:
-    said = hearsay_here("docs", "reference").stdout
-    assert re.search(r"^- `hearsay.Write\(key, value\)`", said, re.MULTILINE)
-    assert re.search(r"^- `hearsay.check\(\w+, .*\)` \w+", said, re.MULTILINE)
-    assert ":::" not in said
-    assert "show_if_no_docstring" not in said
+    message = hearsay_here("docs", "reference").stdout
+    assert re.search(r"^- `hearsay.Write\(key, value\)`", message, re.MULTILINE)
+    assert re.search(r"^- `hearsay.check\(\w+, .*\)` \w+", message, re.MULTILINE)
+    assert ":::" not in message
+    assert "show_if_no_docstring" not in message
 
 
 def test_a_terminal_gets_whole_tables_and_links_to_type() -> None:
     console = Console(width=30)
     with console.capture() as shown:
-        console.print(Page(f"| a | b |\n|---|---|\n| {'x' * 60} | y |"))
-        console.print(Page("[a](faults.md#b) [c](#d)"))
+        console.print(MarkdownPage(f"| a | b |\n|---|---|\n| {'x' * 60} | y |"))
+        console.print(MarkdownPage("[a](faults.md#b) [c](#d)"))
     assert shown.get().count("x") == 60
     assert "a (hearsay docs faults) c " in shown.get()
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS
-from hearsay.workloads.catalogue import names_of_workloads
+from hearsay.workloads.catalogue import workload_names
 from tests.commands import hearsay, hearsay_here
 from tests.processes import python
 from tests.tidy.source_tree import ROOT
@@ -101,9 +101,9 @@ def test_help_imports_nothing_heavy() -> None:
         "heavy = {'numpy', 'grpc', 'numba', 'rich.console', 'jinja2', 'networkx', 'pydantic'}\n"
         "print(sorted(heavy & set(sys.modules)))\n"
     )
-    said = python("-c", watch)
-    assert "Run a live cluster" in said
-    assert said.splitlines()[-1] == "[]"
+    message = python("-c", watch)
+    assert "Run a live cluster" in message
+    assert message.splitlines()[-1] == "[]"
 
 
 def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path) -> None:
@@ -115,7 +115,7 @@ def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path
 
 def test_workloads_and_faults_are_listed_a_line_each() -> None:
     listed = hearsay_here("list", "workloads")
-    assert [line.split()[0] for line in listed.stdout.splitlines()] == list(names_of_workloads())
+    assert [line.split()[0] for line in listed.stdout.splitlines()] == list(workload_names())
     listed = hearsay_here("list", "faults")
     kinds, _, _ = listed.stdout.partition("\n\n")
     own = ("clock-cut", "clock-failover", "gossip-cut", "pause-cut", "pull-cut", "transfer-cut")

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.names import MS, SECOND, Nanos
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.effects import (
@@ -31,7 +31,7 @@ from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, NodeDied, Note, Settled
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
     Calls,
@@ -46,7 +46,7 @@ from hearsay.workloads.generators.base import (
     Step,
     once,
 )
-from hearsay.workloads.generators.rng import Draws
+from hearsay.workloads.generators.rng import RngState
 from tests.hearsay.virtual_run import (
     Client,
     Run,
@@ -59,11 +59,11 @@ from tests.hearsay.virtual_run import (
 )
 
 READS = Repeat(once(Read("x")))
-TEN_HZ = Stagger(Nanos(100 * MS), Draws(1), READS)
+TEN_HZ = Stagger(Nanos(100 * MS), RngState(1), READS)
 
 
 def text_of(run: Run) -> str:
-    return "\n".join(event.words for event in run.events if isinstance(event, Note))
+    return "\n".join(event.description for event in run.events if isinstance(event, Note))
 
 
 def test_a_success_after_the_time_out_never_appears() -> None:
@@ -96,13 +96,13 @@ def test_an_indeterminate_call_retires_its_process_and_the_worker_keeps_its_node
     processes = [event.process for event in run.invoked]
     assert processes[:6] == [0, 0, 1, 1, 2, 2]
     opened = [effect for _, effect in run.effects if isinstance(effect, OpenClient)]
-    assert {effect.contact for effect in opened[:4]} == {0}
+    assert {effect.node_index for effect in opened[:4]} == {0}
 
 
 def test_fewer_workers_than_nodes_move_on_so_that_every_node_gets_final_reads() -> None:
     run = virtual_run(Limit(2, READS), options=some_options(concurrency=2)).run()
-    contacts = {e.process: e.contact for _, e in run.effects if isinstance(e, OpenClient)}
-    began = pair(run.events).last_reads_from
+    contacts = {e.process: e.node_index for _, e in run.effects if isinstance(e, OpenClient)}
+    began = pair_events(run.events).last_reads_from
     assert {contacts[event.process] for event in run.invoked if event.time >= began} == {0, 1, 2}
 
 
@@ -121,7 +121,7 @@ def test_process_numbers_tell_worker_and_node() -> None:
     run = virtual_run(TEN_HZ, silent, options=options).run()
     for _, effect in run.effects:
         if isinstance(effect, OpenClient):
-            assert effect.contact == effect.process % 4 % 3
+            assert effect.node_index == effect.process % 4 % 3
     for worker in range(4):
         mine = [event.process for event in run.invoked if event.process % 4 == worker]
         assert mine == [worker + 4 * turn for turn in range(len(mine))]
@@ -161,7 +161,7 @@ def test_intervals_contain_the_moment_at_which_the_call_took_effect() -> None:
 
     options = some_options(concurrency=10, time_limit=60 * SECOND)
     run = virtual_run(Limit(5_000, READS), applies, options=options).run()
-    history = pair(run.events)
+    history = pair_events(run.events)
     assert len(history.ops) == len(applied) > 5_000
     for op, moment in zip(history.ops, applied, strict=True):
         assert op.invoked <= moment <= op.completed
@@ -170,7 +170,7 @@ def test_intervals_contain_the_moment_at_which_the_call_took_effect() -> None:
 def test_measured_concurrency_is_the_true_one() -> None:
     options = some_options(concurrency=7)
     run = virtual_run(READS, after(10 * MS), options=options).run()
-    ops = [op for op in pair(run.events).ops if op.completed <= 10 * SECOND]
+    ops = [op for op in pair_events(run.events).ops if op.completed <= 10 * SECOND]
     busy = sum(op.completed - op.invoked for op in ops)
     assert busy == 7 * 10 * SECOND
     assert "all clients were busy 100% of the time" in text_of(run)
@@ -213,7 +213,7 @@ def test_any_run_is_well_formed_healed_and_over_in_time(
         run.at(interrupt_at, lambda: run.driver.interrupt("interrupted", run.now))
     run.run()
 
-    history = pair(run.events)
+    history = pair_events(run.events)
     assert len(history.ops) == len(run.completed) == calls
     assert all(a.time <= b.time for a, b in pairwise(run.invoked))
     assert run.opened == run.closed
@@ -226,7 +226,7 @@ def test_any_run_is_well_formed_healed_and_over_in_time(
     assert run.now <= (3 + 1 + 5 + 5 + 1 + 5) * SECOND
     healed = run.times(HealCluster)[0]
     assert all(time <= healed for time in run.times(Inject) + run.times(Undo))
-    if run.finished().problem is None:
+    if run.finished().abort_reason is None:
         assert max(run.times(Inject), default=0) <= 3 * SECOND
         in_flight = [op for op in history.ops if op.invoked < healed < op.completed]
         assert all(op.completed == FOREVER for op in in_flight)
@@ -257,11 +257,11 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     first_success = next(e for e in run.completed if e.op == recovery[0].op)
     before, afterwards = run.times(AwaitSettled)
     final = [event for event in recovery if event.time >= before]
-    assert first_success.time <= before < final[0].time == pair(run.events).last_reads_from
+    assert first_success.time <= before < final[0].time == pair_events(run.events).last_reads_from
     assert sorted(event.process % 3 for event in final) == [0, 1, 2]
     assert afterwards >= max(event.time for event in run.completed)
     assert text_of(run).count("n1 does not answer") == 1, "it was probed twenty times"
-    assert run.finished().problem is None
+    assert run.finished().abort_reason is None
 
 
 def test_final_reads_wait_for_a_success() -> None:
@@ -314,7 +314,9 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
         final_generator=lambda calls: EachWorker(READS),  # noqa: ARG005
     ).run()
     settling = run.times(AwaitSettled)[-1]
-    assert pair(run.events).last_reads_from < settling, "what was read is judged all the same"
+    assert pair_events(run.events).last_reads_from < settling, (
+        "what was read is judged all the same"
+    )
     assert settling == max(event.time for event in run.completed)
     assert 5 * SECOND < settling - run.times(HealCluster)[0] < 7 * SECOND
 
@@ -333,7 +335,7 @@ def test_phases_are_a_barrier() -> None:
 
     calls = (Read("fast"), Read("slow"), Read("fast"))
     run = virtual_run(Phases((Calls(calls), once(Read("last")))), slow_at_first).run()
-    ops = [op for op in pair(run.events).ops if op.call.key in ("slow", "last")]
+    ops = [op for op in pair_events(run.events).ops if op.call.key in ("slow", "last")]
     assert ops[1].invoked >= ops[0].completed == 900 * MS
 
 
@@ -434,7 +436,7 @@ def test_a_generator_that_raises_leaves_a_healed_cluster(when: str) -> None:
         final_generator=broken.final,
     ).run()
     assert len(run.times(HealCluster)) == 1
-    assert "Broken" in str(run.finished().problem)
+    assert "Broken" in str(run.finished().abort_reason)
     assert sum(isinstance(event, FaultEnded) for event in run.events) == 1
 
 
@@ -445,23 +447,23 @@ def test_a_generator_that_names_a_busy_process_is_refused() -> None:
             return step, self
 
     run = virtual_run(Overlaps("never"), silent).run()
-    assert "process 0 is busy or retired" in str(run.finished().problem)
+    assert "process 0 is busy or retired" in str(run.finished().abort_reason)
     assert len(run.invoked) == 1
 
 
 def test_an_unexpected_death_is_journaled_and_nothing_after_the_end() -> None:
     run = virtual_run(TEN_HZ)
-    run.at(SECOND, lambda: run.driver.node_died("n1", "exit status 1", ("panic",), run.now))
+    run.at(SECOND, lambda: run.driver.record_node_death("n1", "exit status 1", ("panic",), run.now))
     run.run()
     assert [e.node for e in run.events if isinstance(e, NodeDied)] == ["n1"]
-    assert run.driver.node_died("n2", "signal 15", (), run.now) == ()
+    assert run.driver.record_node_death("n2", "signal 15", (), run.now) == ()
     assert run.driver.interrupt("too late", run.now) == ()
     assert run.driver.poll(run.now) == ()
 
 
 def test_a_line_that_must_not_be_in_a_log_fails_the_run() -> None:
     run = virtual_run(TEN_HZ)
-    run.at(SECOND, lambda: run.driver.log_alarmed("n1", "panic: no", "panic:", run.now))
+    run.at(SECOND, lambda: run.driver.record_log_alarm("n1", "panic: no", "panic:", run.now))
     run.run()
     verdict = check_liveness(run.events, {})
     assert isinstance(verdict, Invalid)
@@ -476,14 +478,14 @@ def test_an_interrupt_heals_at_once_and_waits_for_what_is_in_flight() -> None:
     run.at(2 * SECOND, lambda: run.driver.interrupt("interrupted", run.now))
     run.run()
     assert run.times(HealCluster) == [2 * SECOND]
-    assert run.finished().problem == "interrupted"
+    assert run.finished().abort_reason == "interrupted"
     assert all(isinstance(event.outcome, Ok) for event in run.completed)
     assert 2 * SECOND < run.now <= 2800 * MS
 
 
 def test_the_register_workload_runs_and_every_node_reads_the_last_keys() -> None:
     workload = WORKLOADS["register"]
-    generator = Stagger(Nanos(5 * MS), Draws(3), workload.generator(derive(1, "workload")))
+    generator = Stagger(Nanos(5 * MS), RngState(3), workload.generator(derive_rng(1, "workload")))
     run = virtual_run(generator, after(20 * MS), final_generator=workload.final_generator).run()
     healed = run.times(HealCluster)[0]
     final = Counter((e.process, e.call) for e in run.invoked if e.time > healed + SECOND // 5)
@@ -495,14 +497,14 @@ def test_the_register_workload_runs_and_every_node_reads_the_last_keys() -> None
 
 def test_equal_seeds_give_equal_runs() -> None:
     def effects(seed: int) -> list[object]:
-        rng = derive(seed, "clients")
+        rng = derive_rng(seed, "clients")
 
         def drawn(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
             yield rng.randrange(1200 * MS), answer(call)
 
-        generator = WORKLOADS["register"].generator(derive(seed, "workload"))
+        generator = WORKLOADS["register"].generator(derive_rng(seed, "workload"))
         return list(
-            virtual_run(Stagger(Nanos(10 * MS), Draws(seed), generator), drawn).run().effects
+            virtual_run(Stagger(Nanos(10 * MS), RngState(seed), generator), drawn).run().effects
         )
 
     assert effects(5) == effects(5)

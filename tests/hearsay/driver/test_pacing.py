@@ -16,12 +16,12 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_times import FaultTime
-from hearsay.driver.pacing import PATIENCE_MAX, Reactions
+from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker
 from hearsay.histories.call import Call, Failed, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
-from hearsay.planning.driver_setup import as_used, fault_times
+from hearsay.planning.driver_setup import actual_schedule, fault_times
 from hearsay.workloads.generators.base import Calls, Repeat, once
 from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
 
@@ -106,15 +106,15 @@ def test_a_fault_holds_until_the_system_serves_again(
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
 
 
-@pytest.mark.parametrize(("reaction_max", "waits"), [(0, False), (9 * SECOND, True)])
+@pytest.mark.parametrize(("reaction_max_ns", "waits"), [(0, False), (9 * SECOND, True)])
 def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_fault(
-    reaction_max: int, *, waits: bool
+    reaction_max_ns: int, *, waits: bool
 ) -> None:
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
         is_refused = isinstance(call, Write) and 2 * SECOND < now < 8 * SECOND
         return [(CALL_NS, Failed("read-only"))] if is_refused else run.answer(process, call, now)
 
-    options = replace(some_options(time_limit=30 * SECOND), reaction_max=reaction_max)
+    options = replace(some_options(time_limit=30 * SECOND), reaction_max_ns=reaction_max_ns)
     calls = Repeat(Calls((Read("k"), Write("k", 1))))
     run = Cluster(Driver(options, calls, final_reads, dense()), client)
     run.at(0, lambda: run.lead("n0"))
@@ -126,7 +126,7 @@ def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_faul
 def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     election_s: int, length_s: int
 ) -> None:
-    run = cluster(dense(), failover_max=60 * SECOND)
+    run = cluster(dense(), failover_max_ns=60 * SECOND)
     run.election = election_s * SECOND
     run.run()
     assert list(map(round, run.lengths_s())) == [length_s]
@@ -135,7 +135,7 @@ def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
 
 def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> None:
     faults = [replace(fault, duration=Nanos(5 * SECOND)) for fault in dense()[:2]]
-    run = cluster(faults, failover_max=60 * SECOND)
+    run = cluster(faults, failover_max_ns=60 * SECOND)
     run.election = 40 * SECOND
     run.run()
     assert (list(map(round, run.lengths_s())), run.successors()) == ([40], ["n1"])
@@ -154,9 +154,9 @@ def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> 
 def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
     kind: str, victim: str, leader: str, successors: dict[int, str]
 ) -> None:
-    reactions = Reactions(NODES, awaits_failover=True)
-    reactions.led_by("n0", 0, 0)
-    reactions.led_by(leader, 0, 1)
+    reactions = FailoverTracker(NODES, awaits_failover=True)
+    reactions.record_leader("n0", 0, 0)
+    reactions.record_leader(leader, 0, 1)
     reactions.record_fault(
         FaultBegan(time=Nanos(2), fault=0, kind=kind, nodes=(victim,), detail="", leader="n0")
     )
@@ -194,15 +194,15 @@ def test_the_next_fault_waits_for_the_recovery() -> None:
     assert 3 * SECOND < run.times(Inject)[1] - run.times(Inject)[0] < 3.5 * SECOND
 
 
-@pytest.mark.parametrize("reaction_max", [0, 14 * SECOND])
-def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_max: int) -> None:
-    run = cluster(dense(), reaction_max=reaction_max)
+@pytest.mark.parametrize("reaction_max_ns", [0, 14 * SECOND])
+def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_max_ns: int) -> None:
+    run = cluster(dense(), reaction_max_ns=reaction_max_ns)
     run.election = FOREVER // 2
     for second in range(2, 30):  # It is restored by hand, and never another node leads.
         run.at(second * SECOND + 700 * MS, lambda: run.lead("n0"))
     run.run()
     first, *later = run.lengths_s()
-    assert first == pytest.approx(max(PATIENCE_MAX, reaction_max) / 1e9, abs=0.01)
+    assert first == pytest.approx(max(WAIT_MAX_NS, reaction_max_ns) / 1e9, abs=0.01)
     assert set(later) == {0.5}
 
 
@@ -219,7 +219,7 @@ def test_the_times_that_were_used_make_the_same_faults_again(
     )
     first = cluster(fault_times(planned))
     first.election = election_ms * MS
-    used = as_used(planned, first.run().driver)
+    used = actual_schedule(planned, first.run().driver)
     assert planned.is_paced
     assert not used.is_paced
     again = cluster(fault_times(used)).run()

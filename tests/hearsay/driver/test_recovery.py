@@ -18,10 +18,10 @@ from hearsay.driver.effects import AwaitSettled, HealCluster
 from hearsay.driver.fault_times import FaultTime
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.op import ProcessId
-from hearsay.histories.services import CONNECT_HUNG
+from hearsay.histories.services import CONNECT_TIMEOUT_PREFIX
 from hearsay.workloads.generators.base import Calls, Stagger
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import Draws
+from hearsay.workloads.generators.rng import RngState
 from tests.hearsay.virtual_run import Run, some_options, virtual_run
 
 MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))
@@ -58,7 +58,7 @@ def run_with(
     options = replace(
         some_options(), recovery_max=Nanos(60 * SECOND), quiet=Nanos(quiet_s * SECOND)
     )
-    generator = Stagger(Nanos(20 * MS), Draws(1), Calls(calls or cycle(MIXED)))
+    generator = Stagger(Nanos(20 * MS), RngState(1), Calls(calls or cycle(MIXED)))
     faults = [FaultTime(Nanos(3 * SECOND), Nanos(SECOND))]
     final = read_all((Read("x"), Read("y")))
     return virtual_run(
@@ -146,7 +146,7 @@ def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
 
 
 def test_a_connection_that_times_out_is_no_refusal() -> None:
-    run = run_with(lambda node, _: node == 1, reason=f"{CONNECT_HUNG} 5 s")
+    run = run_with(lambda node, _: node == 1, reason=f"{CONNECT_TIMEOUT_PREFIX} 5 s")
     assert found_in(run) == ("liveness: never recovers: node hangs",)
 
 

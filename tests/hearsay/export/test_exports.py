@@ -132,8 +132,8 @@ def test_a_drawing_has_the_evidence_in_the_order_of_real_time(
 ) -> None:
     path = exported(store, "dot", tmp_path)
     text = path.read_text(encoding="utf-8")
-    said = json.loads(run.verdict.read_text(encoding="utf-8"))
-    assert "nonlinearizable" in json.dumps(said)
+    message = json.loads(run.verdict.read_text(encoding="utf-8"))
+    assert "nonlinearizable" in json.dumps(message)
     assert text.count("subgraph") >= 1
     assert "style=dashed, label=before" in text
     if shutil.which("dot") is not None:

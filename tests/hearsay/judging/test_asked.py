@@ -8,21 +8,21 @@ from hearsay.base.errors import BadInput
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.cluster.event import Opened
-from hearsay.judging.asked import checkers_of, with_promise
+from hearsay.histories.cluster.event import JournalHeader
+from hearsay.judging.asked import apply_guarantee, checkers_of
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
 
 
-def judged_by(workload: str, promise: str, **typed: str) -> str:
+def judged_by(workload: str, guarantee: str, **typed: str) -> str:
     """Return the name of the condition or model by which a run is judged.
 
-    ``promise`` is the guarantee that the system claims, and ``typed`` holds the user's options.
+    ``guarantee`` is the guarantee that the system claims, and ``typed`` holds the user's options.
     """
     options = RunOptions(seed=1, workload=workload, **typed)  # type: ignore[arg-type]
-    options = with_promise(options, workload_of(options), promise)
+    options = apply_guarantee(options, workload_of(options), guarantee)
     match checkers_of(options, workload_of(options))[0]:
         case LinearizabilityChecker():
             return "linearizable"
@@ -57,14 +57,14 @@ def test_a_system_is_judged_by_its_promise(workload: str, promise: str, asked: s
 
 
 def test_the_journal_of_a_run_says_what_to_ask() -> None:
-    opened = Opened(workload="register", consistency_model="sequential")
+    opened = JournalHeader(workload="register", consistency_model="sequential")
     assert check_spec_of(CheckOptions(), opened).checkers[0].name == "sequential"
     assert (
         check_spec_of(CheckOptions(consistency_models=("regular",)), opened).checkers[0].name
         == "regular"
     )
     assert (
-        check_spec_of(CheckOptions(), Opened(workload="register")).checkers[0].name
+        check_spec_of(CheckOptions(), JournalHeader(workload="register")).checkers[0].name
         == "linearizable"
     )
 

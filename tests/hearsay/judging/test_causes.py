@@ -121,7 +121,7 @@ def test_a_lost_element_is_followed_through_the_messages(
     history = parse_history("0 at n1: add s 37 [1.0 s, 1.1 s]\n1 at n3: read s -> [] [9 s, 10 s]")
     lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
     assert lost is not None
-    assert diagnose_by_messages(history, lost, messages).said == said
+    assert diagnose_by_messages(history, lost, messages).description == said
 
 
 def test_the_earliest_of_many_violations_is_shown() -> None:
@@ -138,8 +138,8 @@ def test_a_dependency_is_not_called_an_order_in_time() -> None:
         "2: txn { read x; read y } -> [1] | [1, 2] [5 s, 6 s]"
     )
     verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
-    said = diagnosed(verdict, history).explanation
-    assert said.endswith("although the reader's own write to y follows the writer's")
+    message = diagnosed(verdict, history).explanation
+    assert message.endswith("although the reader's own write to y follows the writer's")
 
 
 def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:

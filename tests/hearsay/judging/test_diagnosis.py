@@ -21,12 +21,12 @@ from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
 from hearsay.judging.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.blame import COMPARE
-from hearsay.lab.diagnosis.stalls import MATCH
-from hearsay.lab.diagnosis.wrong_answers import UNKNOWN_OUTCOME, TraceDiagnoser
+from hearsay.lab.diagnosis.blame import RULE_REPORT_MISMATCH
+from hearsay.lab.diagnosis.stalls import RULE_SEND_ENTRIES
+from hearsay.lab.diagnosis.wrong_answers import RULE_DEFINITE_FAILURE, TraceDiagnoser
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import run_and_judge_simulated
+from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
@@ -53,7 +53,11 @@ LEADER: list[NodeEvent] = [
 
 
 def diagnosis(follower: list[NodeEvent]) -> str:
-    return TraceDiagnoser(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ).of(STALE).said
+    return (
+        TraceDiagnoser(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ)
+        .diagnose(STALE)
+        .description
+    )
 
 
 def test_a_follower_that_lagged_behind_is_named_with_the_entry_that_it_missed() -> None:
@@ -65,13 +69,13 @@ def test_a_follower_that_lagged_behind_is_named_with_the_entry_that_it_missed() 
 
 def test_a_deposed_leader_is_called_so() -> None:
     led = RoleChanged(at=5, role="leader", term=1)
-    said = diagnosis([led, applied(15, 1)])
-    assert "n1, the leader of term 1, which had not applied process 0's write of 2" in said
+    message = diagnosis([led, applied(15, 1)])
+    assert "n1, the leader of term 1, which had not applied process 0's write of 2" in message
     elected = RoleChanged(at=33, role="leader", term=2)
     traces: dict[str, list[NodeEvent]] = {"n0": [*LEADER, elected], "n1": [led]}
     assert (
         "n1, the deposed leader of term 1"
-        in TraceDiagnoser(HISTORY, traces, WRITES, READ).of(STALE).said
+        in TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(STALE).description
     )
 
 
@@ -83,33 +87,35 @@ def test_a_node_that_learned_the_write_too_late_is_accused() -> None:
 
 
 def test_a_node_that_knew_the_write_is_named_but_not_accused() -> None:
-    said = "process 1's read of 1 was answered by n1, a follower"
-    assert diagnosis([applied(15, 1), applied(35, 2)]) == said
+    message = "process 1's read of 1 was answered by n1, a follower"
+    assert diagnosis([applied(15, 1), applied(35, 2)]) == message
 
 
 def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     step = Dependency(earlier=1, later=2, kind="rw", key="x", why="e")
     around = replace(STALE, cycle=(step,))
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1), applied(35, 2)]}
-    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).of(around) == Diagnosis(
+    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(around) == Diagnosis(
         "n0 answered process 0's write of 1; n0 answered process 0's write of 2; n1 answered "
         "process 1's read of 1"
     )
     by_n0 = replace(around, evidence=(0, 1))
-    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).of(by_n0) == Diagnosis(
+    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(by_n0) == Diagnosis(
         "n0 answered all of these operations",
         ("n0",),
     )
 
 
 def test_a_node_without_a_trace_is_not_accused() -> None:
-    said = "process 1's read of 1 was answered by n1"
-    assert TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).of(STALE).said == said
+    message = "process 1's read of 1 was answered by n1"
+    assert (
+        TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).diagnose(STALE).description == message
+    )
 
 
 def test_without_a_client_log_nobody_is_accused() -> None:
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1)]}
-    assert TraceDiagnoser(HISTORY, traces, WRITES, {}).of(STALE).said == ""
+    assert TraceDiagnoser(HISTORY, traces, WRITES, {}).diagnose(STALE).description == ""
 
 
 def test_a_lost_write_is_named_with_the_entry_that_took_its_place() -> None:
@@ -131,7 +137,9 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
     ]
     traces: dict[str, list[NodeEvent]] = {"n0": [], "n1": [led], "n2": []}
     verdict = add_diagnoses(
-        check(history, CasRegister()), history, TraceDiagnoser(history, traces, {}, {0: sent}).of
+        check(history, CasRegister()),
+        history,
+        TraceDiagnoser(history, traces, {}, {0: sent}).diagnose,
     )
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
@@ -187,9 +195,9 @@ def test_a_failed_write_that_took_effect_names_the_attempt_that_was_executed(
         "n1": [led, Appended(11, 1, 1, 0, session), applied(35, 1)],
         "n2": [],
     }
-    found = TraceDiagnoser(history, traces, {("p0", 1): 0}, {0: sent}).of(STALE)
-    assert found.said == f"process 0's write of 1 took effect, although {ending}"
-    assert (found.nodes, found.rule) == (blamed, "" if blamed else UNKNOWN_OUTCOME)
+    found = TraceDiagnoser(history, traces, {("p0", 1): 0}, {0: sent}).diagnose(STALE)
+    assert found.description == f"process 0's write of 1 took effect, although {ending}"
+    assert (found.nodes, found.rule) == (blamed, "" if blamed else RULE_DEFINITE_FAILURE)
 
 
 def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
@@ -201,18 +209,20 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
         for node, at, answer in [("n0", 1, "unavailable"), ("n1", 5, "answered")]
     )
     found = TraceDiagnoser(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
-    assert found.of(verdict.anomalies[0]).said == (
+    assert found.diagnose(verdict.anomalies[0]).description == (
         "process 0's addition of 1 took effect more than once: its client sent it twice, first to"
         " n0 and last to n1"
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
     found = TraceDiagnoser(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
-    said, nodes, at, *_ = found.of(verdict.anomalies[0])
-    assert said.startswith("n0 executed process 0's addition of 1 as entry 1, and again as entry 2")
+    message, nodes, at, *_ = found.diagnose(verdict.anomalies[0])
+    assert message.startswith(
+        "n0 executed process 0's addition of 1 as entry 1, and again as entry 2"
+    )
     assert (nodes, at) == (("n0",), 28)
     renamed = Answered(at=3, index=1, term=1, client="somebody", sequence=1)
     found = TraceDiagnoser(history, {"n0": [], "n1": [renamed]}, {}, {0: [lost, answered], **READ})
-    assert found.of(verdict.anomalies[0])[1:3] == (("n0",), lost.departed)
+    assert found.diagnose(verdict.anomalies[0])[1:3] == (("n0",), lost.departed)
 
 
 def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
@@ -221,12 +231,12 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
     )
     found = TraceDiagnoser(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
     for first, at in [(stuck, 0), (STALE, 90)]:
-        verdict = add_diagnoses(Invalid((stuck,)), HISTORY, found.of, first)
+        verdict = add_diagnoses(Invalid((stuck,)), HISTORY, found.diagnose, first)
         assert isinstance(verdict, Invalid)
         (anomaly,) = verdict.anomalies
         assert "nobody stood for election" in anomaly.diagnosis
         assert (anomaly.at, bool(anomaly.rule)) == (at, first is stuck)
-        assert span_of(anomaly, HISTORY) == AnomalySpan(at=at, began=at, ended=90)
+        assert span_of(anomaly, HISTORY) == AnomalySpan(at_ns=at, began_ns=at, ended_ns=90)
 
 
 @pytest.mark.parametrize(
@@ -263,14 +273,14 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         evidence="",
         effect=True,
     )
-    said = diagnose_by_faults(History.of(ops, [fault]), STALE).said
-    assert said == (
+    message = diagnose_by_faults(History.of(ops, [fault]), STALE).description
+    assert message == (
         why
         and f"n0 answered process 0's write of 2 {why} ({kind}, event {began} to event {ended}),"
         " and n1 answered process 1's read of 1"
     )
     vain = replace(fault, effect=False)
-    assert not diagnose_by_faults(History.of(ops, [vain]), STALE).said
+    assert not diagnose_by_faults(History.of(ops, [vain]), STALE).description
 
 
 @pytest.mark.parametrize(
@@ -300,9 +310,9 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
         evidence="",
     )
     history = replace(history, faults=(fault,))
-    said = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).said
-    assert "while it was cut off from n1" in said
-    assert said.endswith("n0 accepted 1 write and n1 accepted 1") == is_split
+    message = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).description
+    assert "while it was cut off from n1" in message
+    assert message.endswith("n0 accepted 1 write and n1 accepted 1") == is_split
 
 
 @pytest.mark.deep
@@ -312,9 +322,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
         simulated = simulate(read_regression(path).plan)
-        verdict = run_and_judge_simulated(
-            RunStore(tmp_path), simulated, "", check_seconds=600
-        ).overall
+        verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).overall
         assert isinstance(verdict, Invalid), path.stem
         first = verdict.anomalies[0]
         assert first.nodes, path.stem
@@ -341,7 +349,7 @@ def test_planted_bugs_are_diagnosed(
     tmp_path: Path, bug: str, seed: int, time_s: float, said: str
 ) -> None:
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
-    task = Task(number=0, live=False, seed=seed, given=given)
+    task = Task(number=0, live=False, seed=seed, given_options=given)
     store = RunStore(tmp_path)
     done = simulator_for(task).run(task, store, check_seconds=60)
     assert isinstance(done.overall, Invalid)
@@ -350,11 +358,11 @@ def test_planted_bugs_are_diagnosed(
 
 @pytest.mark.parametrize(
     ("bug", "rule"),
-    [("unchecked-pull", COMPARE), ("first-index-is-none", MATCH)],
+    [("unchecked-pull", RULE_REPORT_MISMATCH), ("first-index-is-none", RULE_SEND_ENTRIES)],
     ids=["who told of the commit", "how the pulls failed"],
 )
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
     simulated = simulate(read_regression(SHRUNK / f"{bug}.json").plan)
-    verdict = run_and_judge_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
+    verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

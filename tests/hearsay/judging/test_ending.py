@@ -9,20 +9,20 @@ import pytest
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.beginning import with_beginning
+from hearsay.histories.beginning import with_initial_state
 from hearsay.histories.call import Ok
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.judging.asked import checkers_of
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.judge import judge
-from hearsay.report.page import verdict_remark
+from hearsay.judging.judge import run_checker
+from hearsay.report.page import verdict_note
 from hearsay.runs.options import RunOptions
-from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
+from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.runs.workload_file import workload_of
 from tests.hearsay.memory_cluster import Manners, run_in_memory
 from tests.sampling import deep_after
@@ -30,8 +30,8 @@ from tests.sampling import deep_after
 
 def judged(history: History, workload: str, *options: str, level: str = "") -> Verdict:
     levels = (level,) if level else ()
-    asked = CheckOptions(workload=workload, options=options, consistency_models=levels)
-    return judge(check_spec_of(asked).checkers[0], history, Budget())
+    requested = CheckOptions(workload=workload, options=options, consistency_models=levels)
+    return run_checker(check_spec_of(requested).checkers[0], history, Budget())
 
 
 def of_file(folder: Path, workload: str, *entries: str, options: tuple[str, ...] = ()) -> Verdict:
@@ -120,7 +120,7 @@ def test_a_message_is_lost_if_a_consumer_of_its_log_gets_nothing_at_the_end(
 ) -> None:
     verdict = of_file(tmp_path, "kafka", *SENT, *then)
     assert loss_of(verdict) == ("1 of 2 acknowledged messages lost" if is_lost else None)
-    assert is_lost or "left out: 1 message sent but unread" in verdict_remark(verdict)
+    assert is_lost or "left out: 1 message sent but unread" in verdict_note(verdict)
 
 
 BLIND = "0: txn { write x 1 } [0, 1]\n1: txn { write x 2 } [2, 3]"
@@ -246,9 +246,9 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str
 ) -> None:
     options = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
-    history = pair(run_in_memory(options, Manners()))
+    history = pair_events(run_in_memory(options, Manners()))
     checker = checkers_of(options, workload_of(options))[0]
-    assert "without a final read" not in sentence(judge(checker, history, Budget()))
+    assert "without a final read" not in verdict_message(run_checker(checker, history, Budget()))
     nothing = () if workload in LOGS else None
     ops = tuple(
         replace_fields(
@@ -258,9 +258,9 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
         else op
         for op in history.ops
     )
-    verdict = judge(checker, History(ops, (), history.last_reads_from), Budget())
+    verdict = run_checker(checker, History(ops, (), history.last_reads_from), Budget())
     assert loss_of(verdict)
-    assert sentence(verdict).startswith(f"Invalid: {loss_of(verdict)}. ")
+    assert verdict_message(verdict).startswith(f"Invalid: {loss_of(verdict)}. ")
     write_verdicts(tmp_path / "verdict.json", {workload: verdict})
     assert read_verdicts(tmp_path / "verdict.json") == {workload: verdict}
 
@@ -269,7 +269,7 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
 def test_a_counter_is_counted_from_its_initial_value(read: int, expected: type) -> None:
     text = f"0: increment c 1 [1, 2]\n0: increment c 1 [3, 4]\n1: read c -> {read} [5, 6]\n"
     history = parse_history(f"{text}2: read c -> {read} [5, 6]")
-    begun = with_beginning(History(history.ops, (), Nanos(5)), 5, ("increment", "read"))
+    begun = with_initial_state(History(history.ops, (), Nanos(5)), 5, ("increment", "read"))
     assert isinstance(judged(begun, "monotonic"), expected)
 
 

@@ -12,7 +12,7 @@ import hearsay
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.judging.guarantees import GUARANTEES, with_guarantee
-from hearsay.runs.verdict_file import read_verdicts, sentence, write_verdicts
+from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.commands import hearsay_here
 
@@ -109,7 +109,7 @@ def test_flaws_that_break_no_rule_are_told_below_and_stored(
 ) -> None:
     (path := tmp_path / "h.edn").write_text(text)
     verdict = hearsay.check(path, workload=workload)
-    assert verdict.sentence.startswith("Valid: no element was lost or invented")
+    assert verdict.message.startswith("Valid: no element was lost or invented")
     assert [line for line in str(verdict).splitlines() if "allowed" in line] == below
     write_verdicts(tmp_path / "verdict.json", verdict.verdicts)
     assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
@@ -127,4 +127,4 @@ def test_what_nobody_read_is_not_said_to_be_safe(tmp_path: Path) -> None:
 def test_a_checker_of_the_user_borrows_no_stock_guarantee(fields: dict[str, object]) -> None:
     own = SimpleNamespace(name="bank", **fields)
     verdict = with_guarantee(Valid(Observations(used=2, what="reads")), own)
-    assert sentence(verdict) == "Valid: bank found no violation (2 reads checked)."
+    assert verdict_message(verdict) == "Valid: bank found no violation (2 reads checked)."

@@ -12,20 +12,20 @@ from typing import Any
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.initial_state import first_states
-from hearsay.checker.linearizability.check import LinearizabilityChecker, witness
+from hearsay.checker.initial_state import initial_states
+from hearsay.checker.linearizability.check import LinearizabilityChecker, find_linearizations
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.unknown_beginning import FromAnyBeginning
+from hearsay.checker.unknown_beginning import AnyInitialStateChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.histories.beginning import objects_of, with_beginning
+from hearsay.histories.beginning import keys_of, with_initial_state
 from hearsay.histories.call import Value
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import run_checker
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
@@ -41,18 +41,20 @@ def serial(*ops: str) -> History:
 def verdict_of(history: History, **options: Any) -> Verdict:
     spec = check_spec_of(CheckOptions(**options))
     begun = spec.add_initial_state(history)
-    return combine(judge(spec.from_beginning(each), begun, Budget()) for each in spec.checkers)
+    return combine(
+        run_checker(spec.wrap_for_unknown_initial(each), begun, Budget()) for each in spec.checkers
+    )
 
 
 @pytest.mark.parametrize("condition", ["linearizable", *(each.value for each in Condition)])
 def test_the_initial_value_does_not_come_back(condition: str) -> None:
     first = ("0: read x -> 0", "0: read x -> 0", "1: write x 1", "1: read x -> 1")
-    asked = {"model": "register", "consistency_models": (condition,)}
+    requested = {"model": "register", "consistency_models": (condition,)}
     for initial in ("0", "unknown"):
-        wrong = verdict_of(serial(*first, "1: read x -> 0"), initial=initial, **asked)
+        wrong = verdict_of(serial(*first, "1: read x -> 0"), initial=initial, **requested)
         assert isinstance(wrong, Invalid)
         assert wrong.anomalies[0].evidence[-1] == 4
-        right = verdict_of(serial(*first, "1: read x -> 1"), initial=initial, **asked)
+        right = verdict_of(serial(*first, "1: read x -> 1"), initial=initial, **requested)
         assert isinstance(right, Valid)
 
 
@@ -76,10 +78,10 @@ def test_no_sequential_order_puts_anything_before_the_initial_state(
 
 
 def test_a_session_sees_the_initial_elements_first() -> None:
-    asked = {"workload": "session-guarantees", "initial": "[5]"}
+    requested = {"workload": "session-guarantees", "initial": "[5]"}
     for seen, expected in (("[5, 1]", Valid), ("[1, 5]", Invalid), ("[1]", Invalid)):
         history = serial("0: append x 1", f"1: read x -> {seen}")
-        assert isinstance(verdict_of(history, **asked), expected)
+        assert isinstance(verdict_of(history, **requested), expected)
 
 
 @pytest.mark.parametrize(
@@ -108,8 +110,8 @@ def test_results_name_only_operations_of_the_history() -> None:
     (anomaly,) = verdict.anomalies
     assert (anomaly.evidence, anomaly.culprit) == ((1, 2), 2)
     assert "process 2" not in anomaly.explanation
-    begun = with_beginning(history.only((0, 1)), 0, {"write"})
-    assert witness(begun, MODELS["register"](None)) == {"x": (0, 1)}
+    begun = with_initial_state(history.only((0, 1)), 0, {"write"})
+    assert find_linearizations(begun, MODELS["register"](None)) == {"x": (0, 1)}
 
 
 def lists_of(elements: Sequence[Any], longest: int) -> list[Value]:
@@ -133,7 +135,7 @@ NEVER_REFUTED = ("reentrant-mutex", "queue", "stack", "priority-queue")
 def begun_as(model: Model[Any], history: History) -> Model[Any]:
     """Return a model that begins in the initial state of a history on one key."""
     begun: Any = copy(model)
-    begun.initial = first_states(history, model)[history.ops[0].call.key]
+    begun.initial = initial_states(history, model)[history.ops[0].call.key]
     return begun  # type: ignore[no-any-return]
 
 
@@ -148,12 +150,12 @@ def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, historie
             break
         shape = Shape(ops=5, processes=3, unknown=0.2)
         history = random_history(rng, shape, VOCABULARIES[name], model, rng.choice((0.3, 0.9)))
-        keys = sorted({key for op in history.ops for key in objects_of(op.call)})
+        keys = sorted({key for op in history.ops for key in keys_of(op.call)})
         begun = [
-            with_beginning(history, dict(zip(keys, values, strict=True)), functions)
+            with_initial_state(history, dict(zip(keys, values, strict=True)), functions)
             for values in product((None, *BEGINNINGS[name]), repeat=len(keys))
         ]
-        verdict = FromAnyBeginning(LinearizabilityChecker(model), functions).check(
+        verdict = AnyInitialStateChecker(LinearizabilityChecker(model), functions).check(
             history, Budget()
         )
         if any(is_linearizable(history.ops, begun_as(model, each)) for each in begun):
@@ -163,7 +165,7 @@ def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, historie
         if isinstance(verdict, Invalid):
             refuted += 1
             if isinstance(
-                FromAnyBeginning(sequential, functions).check(history, Budget()), Invalid
+                AnyInitialStateChecker(sequential, functions).check(history, Budget()), Invalid
             ):
                 assert not any(
                     isinstance(sequential.check(each, Budget()), Valid) for each in begun

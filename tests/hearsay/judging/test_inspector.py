@@ -9,12 +9,12 @@ import pytest
 from hearsay.base.errors import BadInput
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Read, Write
-from hearsay.histories.cluster.event import Completed, Invoked, Opened
+from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
@@ -43,8 +43,8 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
     options = RunOptions(seed=1, system=str(system), faults=())
     options = resolve(options).options
     system.unlink()
-    run = RunStore(folder / "runs").create(record_of(options, options.command(), (), 0))
-    with JournalWriter(run.journal, Opened(workload="register")) as journal:
+    run = RunStore(folder / "runs").create(new_record(options, options.command(), (), 0))
+    with JournalWriter(run.journal, JournalHeader(workload="register")) as journal:
         calls: tuple[tuple[Call, Ok], ...] = (
             (Write("x", 1), Ok()),
             (Write("x", 2), Ok()),

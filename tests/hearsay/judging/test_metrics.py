@@ -15,14 +15,14 @@ from hearsay.base.names import Nanos
 from hearsay.checker.metrics import MetricLimit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
-from hearsay.histories.cluster.event import Completed, Invoked, Opened
+from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.judging.metrics import metrics_of
 from hearsay.report.text import metric_lines
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.workloads.options import Setting
 from tests.commands import hearsay_here
@@ -40,9 +40,9 @@ def stored(folder: Path, limit: Setting | None = None) -> RunDirectory:
     """Store a run of four operations and five messages, three of them between servers."""
     settings = {} if limit is None else {"msgs-per-op-max": limit}
     options = RunOptions(seed=1, system="mine.py", workload_options=settings, faults=())
-    run = RunStore(folder / "runs").create(record_of(options, "hearsay run", (), 0))
+    run = RunStore(folder / "runs").create(new_record(options, "hearsay run", (), 0))
     with JournalWriter(
-        run.journal, Opened(workload="register", options=options.workload_options)
+        run.journal, JournalHeader(workload="register", options=options.workload_options)
     ) as journal:
         calls: list[tuple[Any, Any]] = [
             (Write("x", 1), Ok()),
@@ -59,7 +59,7 @@ def stored(folder: Path, limit: Setting | None = None) -> RunDirectory:
             arrived = None if target == "n1" else at + 1
             body = f"<b>message {at}".encode()
             messages.write(
-                departed=at, arrived=arrived, source=source, target=target, kind="t", body=body
+                sent_ns=at, arrived_ns=arrived, source=source, target=target, kind="t", body=body
             )
     return run
 
@@ -115,9 +115,9 @@ def test_exceeded_limit_is_named_with_its_metric(tmp_path: Path) -> None:
 def test_limit_is_undecided_if_the_counts_were_never_written(tmp_path: Path) -> None:
     run = stored(tmp_path, 30)
     run.messages.write_bytes(run.messages.read_bytes()[:-9])
-    judged = hearsay.check(run.path, report=False)
-    assert "msgs-per-op was not measured" in str(judged.verdicts["limits"])
-    assert judged.word == "inconclusive"
+    result = hearsay.check(run.path, report=False)
+    assert "msgs-per-op was not measured" in str(result.verdicts["limits"])
+    assert result.word == "inconclusive"
 
 
 @pytest.mark.parametrize(
@@ -159,9 +159,9 @@ class Measured(Workload):
     ],
 )
 def test_users_workload_has_metrics_and_limits(options: dict[str, float], word: str) -> None:
-    judged = hearsay.check(WRITE_AND_READ, workload=Measured(), options=options)
-    assert judged.word == word
-    assert "metrics size 2 ops" in str(judged)
+    result = hearsay.check(WRITE_AND_READ, workload=Measured(), options=options)
+    assert result.word == word
+    assert "metrics size 2 ops" in str(result)
 
 
 @pytest.mark.parametrize("given", [("size", 3), Metric("size", float("nan"))])

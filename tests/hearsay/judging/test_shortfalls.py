@@ -14,7 +14,7 @@ from hearsay.histories.cluster.event import Completed, Event, FaultBegan, FaultE
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
@@ -45,7 +45,7 @@ def stored(
             Completed(time=time, op=op, process=ProcessId(node), outcome=outcome, node=f"n{node}"),
         ]
     options = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
-    run = RunStore(store).create(record_of(options, "hearsay run", (), 0))
+    run = RunStore(store).create(new_record(options, "hearsay run", (), 0))
     with JournalWriter(run.journal) as journal:
         for event in sorted(events, key=lambda event: event.time):  # type: ignore[union-attr]
             journal.write(event)

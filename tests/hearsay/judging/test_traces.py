@@ -13,7 +13,7 @@ import hearsay
 from hearsay import Defaults, Invalid, Node, System
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.runs.store import RunDirectory
-from hearsay.system_under_test.nodes.nodes import note_restart
+from hearsay.system_under_test.nodes.nodes import record_restart
 from tests.processes import ROOT
 
 
@@ -22,8 +22,8 @@ def test_a_restart_is_marked_only_in_a_trace_that_is_used(tmp_path: Path) -> Non
     silent = replace(node, name="n1")
     node.trace.write_text('{"type": "committed", "index": 3}\n{"type": "comm')
     silent.trace.touch()
-    note_restart(node)
-    note_restart(silent)
+    record_restart(node)
+    record_restart(silent)
     assert not silent.trace.read_text()
     trace = read_partial_trace(node.trace, "n0")
     assert [step.type for step in trace.steps] == ["committed", "booted"]

@@ -13,11 +13,11 @@ import pytest
 import hearsay
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
-from hearsay.checker.raft.invariants import EVENTS_PER_LOOK
-from hearsay.histories.cluster.partial_trace import KINDS, PartialEvent, required_fields
+from hearsay.checker.raft.invariants import EVENTS_PER_DEADLINE_CHECK
+from hearsay.histories.cluster.partial_trace import EVENT_TYPES, PartialEvent, required_fields
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal import write_trace
-from hearsay.library.check_traces import judge_traces
+from hearsay.library.check_traces import check_trace_directory
 from hearsay.runs.verdict_file import read_verdicts
 from tests.checker.raft.scripts import healthy
 from tests.golden_files import GoldenFiles
@@ -128,9 +128,9 @@ def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
 def test_the_deadline_cuts_a_check_short_but_keeps_what_it_found(
     tmp_path: Path, other: str, in_time: int, late: int
 ) -> None:
-    write(tmp_path, other, f"{LEADS}\n" * EVENTS_PER_LOOK)
+    write(tmp_path, other, f"{LEADS}\n" * EVENTS_PER_DEADLINE_CHECK)
     for budget, code in ((Budget(), in_time), (Budget(deadline=lambda: True), late)):
-        assert judge_traces(tmp_path, budget, are_complete=False).exit_code == code
+        assert check_trace_directory(tmp_path, budget, are_complete=False).exit_code == code
 
 
 def schema() -> dict[str, Any]:
@@ -156,6 +156,6 @@ def schema() -> dict[str, Any]:
                 "required": ["type", *required_fields(kind)],
                 "additionalProperties": False,
             }
-            for kind, event in KINDS.items()
+            for kind, event in EVENT_TYPES.items()
         ],
     }

@@ -7,12 +7,12 @@ import pytest
 import hearsay
 
 
-def checked(workload: str, *transactions: object) -> hearsay.Judgement:
+def checked(workload: str, *transactions: object) -> hearsay.Result:
     ops = [{"f": "txn", "value": steps, "start": 0.0, "end": 1.0} for steps in transactions]
     return hearsay.check(ops, workload=workload)
 
 
-def edges_of(verdict: hearsay.Judgement) -> list[tuple[int, int, str, str]]:
+def edges_of(verdict: hearsay.Result) -> list[tuple[int, int, str, str]]:
     edges = verdict.dependency_graph().edges(data=True)
     return sorted((earlier, later, data["kind"], data["on"]) for earlier, later, data in edges)
 

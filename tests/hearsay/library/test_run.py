@@ -17,7 +17,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.library import run as library
 from hearsay.library.progress import CheckProgress
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All
 from hearsay.planning.resolve import RunSpec
 from hearsay.runs.store import RunDirectory
@@ -113,7 +113,7 @@ def stale_with_seed_2(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(library, "run_live", run_live)
 
 
-def run(store: Path, **options: Any) -> hearsay.JudgedRun:
+def run(store: Path, **options: Any) -> hearsay.RunResult:
     return hearsay.run(ROOT / "docs/store/system.py", faults="none", store=store, **options)
 
 
@@ -136,7 +136,7 @@ def test_invalid_is_announced_before_the_search_for_evidence(
         def checking(self) -> nullcontext[CheckProgress]:
             return nullcontext(self)
 
-        def explaining(self) -> None:
+        def on_explain(self) -> None:
             announced.append(True)
 
     run(tmp_path, seed=seed, watcher=Watcher())
@@ -169,7 +169,7 @@ def test_wrong_option_is_bad_input_and_makes_no_run(
 
 
 def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: Path) -> None:
-    kill = Timed(at_ns=Nanos(2 * SECOND), duration_ns=Nanos(0), fault=Kill(All()))
+    kill = TimedFault(at_ns=Nanos(2 * SECOND), duration_ns=Nanos(0), fault=Kill(All()))
     run = hearsay.run(
         simulated=True,
         schedule=Schedule(steps=(kill, heal_at(3 * SECOND))),

@@ -24,19 +24,19 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.library import shrink
-from hearsay.library.judged_run import JudgedRun, judge_run
+from hearsay.library.judged_run import RunResult, analyze_run
 from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.damage import FlipBit
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
-from hearsay.planning.driver_setup import opening_of
+from hearsay.planning.driver_setup import journal_header
 from hearsay.planning.resolve import RunSpec, live_options, resolve
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
-from hearsay.shrinking.candidate import moves
+from hearsay.shrinking.candidate import reductions
 from tests.hearsay.shrinking.runs import ns, step, symptom
 
 SYSTEM = """
@@ -54,21 +54,21 @@ system = Store()
 """
 
 
-def story(store: RunStore, spec: RunSpec, *_: object, **__: object) -> JudgedRun:
+def story(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunResult:
     """Store a run whose last read finds a value that nobody wrote, if the store was tidied."""
     options, schedule = spec.options, spec.schedule
-    run = store.create(record_of(options, options.command(), (), 0))
+    run = store.create(new_record(options, options.command(), (), 0))
     run.schedule.write_bytes(schedules.encode(schedule))
     kinds = [kind_of(step.fault) for step in schedule.steps[:-1]]
     end, process = Nanos(schedule.steps[-1].at_ns), ProcessId(0)
-    with JournalWriter(run.journal, opening_of(options, schedule)) as journal:
+    with JournalWriter(run.journal, journal_header(options, schedule)) as journal:
         for number, (step, kind) in enumerate(zip(schedule.steps, kinds, strict=False)):
             time = Nanos(step.at_ns)
             journal.write(FaultBegan(time=time, fault=number, kind=kind, nodes=("n0",), detail=""))
         journal.write(Invoked(time=end, op=0, process=process, call=Read("x")))
         found = Ok(7 if "tidy" in kinds else None)
         journal.write(Completed(time=Nanos(end + 1), op=0, process=process, outcome=found))
-    return judge_run(store, run, Budget(), writes=store.root.name == "runs")
+    return analyze_run(store, run, Budget(), save=store.root.name == "runs")
 
 
 @pytest.fixture
@@ -98,8 +98,8 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     found = shrunk(store)
     assert found.best is not None
     assert [kind_of(step.fault) for step in found.best.steps] == ["tidy"]
-    assert (found.ending, found.is_measured) == ("reached the --runs limit", True)
-    assert found.tally.failures == found.tally.judged > 1
+    assert (found.end_reason, found.is_measured) == ("reached the --runs limit", True)
+    assert found.best_counts.failures == found.best_counts.completed > 1
     assert len(list(store.runs())) == 2
     assert visible(store) == ["latest", "latest-failed", "register"]
     result = store.find("latest-failed")
@@ -112,7 +112,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     moved = result.regression_test.rename(tmp_path / "other" / "tests" / "test_it.py")
     test = runpy.run_path(str(moved))["test_no_nonlinearizable_value_from_nowhere_anomaly"]
 
-    def run(*, schedule: Path, system: str, **options: Any) -> JudgedRun | None:
+    def run(*, schedule: Path, system: str, **options: Any) -> RunResult | None:
         assert Path(system.partition(":")[0]).resolve() == tmp_path / "other" / "tidied.py"
         assert schedule.read_text() in result.schedule_toml.read_text()
         assert options["set"] == {"colour": "blue"}
@@ -129,15 +129,15 @@ def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: R
             assert store.find("latest-failed").schedule_toml.exists()
             raise KeyboardInterrupt
 
-    found = shrunk(store, saw=interrupt)
-    assert (found.ending, found.is_measured) == ("interrupted", False)
+    found = shrunk(store, on_progress=interrupt)
+    assert (found.end_reason, found.is_measured) == ("interrupted", False)
     assert found.run is not None
     assert found.run.directory == store.find("latest-failed")
 
 
 def test_a_single_job_begins_no_trial_that_would_overrun_the_limit(store: RunStore) -> None:
     found = shrunk(store, seconds=1)
-    assert (found.ending, found.total.judged) == ("reached the --budget limit", 0)
+    assert (found.end_reason, found.total.completed) == ("reached the --budget limit", 0)
 
 
 def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) -> None:
@@ -180,10 +180,10 @@ def test_another_signature_is_no_failure(
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [
-        ("campaign = Campaign(nodes=(2,))", LosePower(All()), {"power", "kill"}, {1, 2, 3}),
-        ("campaign = Campaign(tolerates='kill'.__ne__)", LosePower(All()), {"power"}, {1, 3}),
+        ("campaign = Campaign(nodes=(2,))", PowerLoss(All()), {"power", "kill"}, {1, 2, 3}),
+        ("campaign = Campaign(tolerates='kill'.__ne__)", PowerLoss(All()), {"power"}, {1, 3}),
         ("defaults = Defaults(nodes=3)", FlipBit(AnyNode()), {"damage:flip-bit", "kill"}, {3}),
-        ("defaults = Defaults(nodes=3)", LosePower(All()), {"power", "kill"}, {3}),
+        ("defaults = Defaults(nodes=3)", PowerLoss(All()), {"power", "kill"}, {3}),
     ],
 )
 def test_trials_have_only_faults_and_sizes_that_the_system_declares(
@@ -192,9 +192,9 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
     Path("declaring.py").write_text(SYSTEM.replace("    colour", f"    {declared}\n    colour"))
     options = live_options(1, {"system": "declaring.py", "nodes": 3, "faults": ()})
     story(store, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
-    spec, failed = shrink._original(store.find("latest"))
-    forms = chain(*moves(failed, symptom(failed, ns(3))).values())
-    possible = [form for form in forms if shrink._is_possible(spec, failed, form)]
+    spec, failed = shrink._load_original(store.find("latest"))
+    forms = chain(*reductions(failed, symptom(failed, ns(3))).values())
+    possible = [form for form in forms if shrink._is_supported(spec, failed, form)]
     assert {kind_of(one.fault) for form in possible for one in form.steps} == kinds
     assert {form.nodes for form in possible} == sizes
 
@@ -204,7 +204,7 @@ def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
 ) -> None:
     original = store.find("latest").read_schedule()
 
-    def make_run(runs: RunStore, spec: RunSpec, *_: object) -> JudgedRun:
+    def make_run(runs: RunStore, spec: RunSpec, *_: object) -> RunResult:
         schedule = spec.schedule
         if schedule.steps[:-1] != original.steps[:-1]:
             schedule = Schedule(steps=schedule.steps[-1:])

@@ -13,7 +13,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.compile_kernels import SAMPLES
-from hearsay.live.compiling import compiling, samples_for
+from hearsay.live.compiling import precompile_in_background, samples_for
 
 
 def test_only_a_long_run_compiles_and_only_what_is_missing(
@@ -44,8 +44,8 @@ def test_the_compiler_has_a_low_priority_and_ends_with_the_run(
         return children[-1]
 
     monkeypatch.setattr(subprocess, "Popen", record)
-    with compiling([]):
+    with precompile_in_background([]):
         assert not children
-    with compiling(["queue"]):
+    with precompile_in_background(["queue"]):
         assert os.getpriority(os.PRIO_PROCESS, children[0].pid) >= 15
     assert children[0].returncode is not None

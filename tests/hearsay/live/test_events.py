@@ -11,7 +11,7 @@ import pytest
 import hearsay
 from hearsay import Node
 from hearsay.base.errors import BadInput
-from hearsay.live.inotify import FileChanges
+from hearsay.live.inotify import InotifyWatcher
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 SERVER = """
@@ -56,7 +56,7 @@ class Rewrites(SetsOnDisk):
         return [sys.executable, "-c", SERVER, str(node.port()), *map(str, options)]
 
 
-def run(tmp_path: Path, schedule: str, **settings: bool) -> hearsay.JudgedRun:
+def run(tmp_path: Path, schedule: str, **settings: bool) -> hearsay.RunResult:
     (file := tmp_path / "faults.toml").write_text(schedule)
     return hearsay.run(
         Rewrites, workload="set", nodes=1, time=3, schedule=file, store=tmp_path, set=settings
@@ -107,7 +107,7 @@ async def test_changes_are_seen_in_new_directories_but_not_through_links(tmp_pat
     (node := tmp_path / "nodes" / "n0").mkdir(parents=True)
     (node / "link").symlink_to(tmp_path)
     changed: asyncio.Queue[Path] = asyncio.Queue()
-    changes = FileChanges(node.parent, changed.put_nowait, is_deep=True)
+    changes = InotifyWatcher(node.parent, changed.put_nowait, recursive=True)
     try:
         async with asyncio.timeout(30):
             (tmp_path / "outside").touch()

@@ -14,11 +14,11 @@ import pytest
 from hearsay import Settling
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.wall_clock import RunClock, monotonic_ns
-from hearsay.driver.driver import ANSWER_MARGIN, Driver
+from hearsay.driver.driver import SETTLE_MARGIN, Driver
 from hearsay.driver.fault_times import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Write
-from hearsay.histories.cluster.event import FaultBegan, Invoked, Note, Opened, Settled
+from hearsay.histories.cluster.event import FaultBegan, Invoked, JournalHeader, Note, Settled
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
 from hearsay.histories.op import ProcessId
@@ -27,13 +27,13 @@ from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.fault import HealAll
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.parts import Parts
-from hearsay.nemesis.schedule import Schedule, Timed
+from hearsay.nemesis.parts import Controls
+from hearsay.nemesis.schedule import Schedule, TimedFault
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test.nodes.lag import Lag
+from hearsay.system_under_test.nodes.lag import LagTracker
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.user_code.client import Done, OperationClient
-from hearsay.system_under_test.user_code.guarded import QUESTION_MAX_S
+from hearsay.system_under_test.user_code.client import DoneCallback, OperationClient
+from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.workloads.generators.base import Calls
 from tests.fake_system import FakeSystem
 
@@ -42,13 +42,13 @@ class Client(OperationClient):
     """A client whose calls raise ``error()``, or are answered if ``error`` is ``None``."""
 
     opened = closed = 0
-    asked = "n0"
+    last_node = "n0"
 
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
         self._error = error
         Client.opened += 1
 
-    def send(self, call: Call, done: Done) -> None:
+    def send(self, call: Call, done: DoneCallback) -> None:
         del call
         if self._error is None:
             done(Ok(), monotonic_ns())
@@ -82,8 +82,8 @@ class System:
 
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
         self.nodes = self.disks = Unkillable()
-        self.parts = Parts.of(self.nodes)
-        self.polling = SimpleNamespace(lag=Lag())
+        self.parts = Controls.of(self.nodes)
+        self.polling = SimpleNamespace(lag=LagTracker())
         self._error = error
 
     def client(self, process: ProcessId, contact: int) -> Client:
@@ -106,10 +106,10 @@ class System:
 
 
 class Watcher:
-    def saw(self, event: object) -> None:
+    def on_event(self, event: object) -> None:
         pass
 
-    def enter_phase(self, phase: object, over: object) -> None:
+    def enter_phase(self, phase: object, deadline: object) -> None:
         pass
 
 
@@ -129,8 +129,8 @@ async def campaign(
         [FaultTime(Nanos(0), Nanos(60 * SECOND))],
     )
     # A fault whose time is over before it can begin would be skipped.
-    kill = Timed(at_ns=Nanos(0), duration_ns=Nanos(60 * SECOND), fault=Kill(Leader()))
-    heal = Timed(at_ns=Nanos(60 * SECOND), duration_ns=Nanos(0), fault=HealAll())
+    kill = TimedFault(at_ns=Nanos(0), duration_ns=Nanos(60 * SECOND), fault=Kill(Leader()))
+    heal = TimedFault(at_ns=Nanos(60 * SECOND), duration_ns=Nanos(0), fault=HealAll())
     with JournalWriter(path) as journal:
         live = LiveRun(
             driver=driver,
@@ -161,14 +161,14 @@ async def test_an_invocation_is_in_the_file_before_it_is_sent_and_times_never_go
 ) -> None:
     sent: list[bool] = []
 
-    def send(_: Client, call: Call, done: Done) -> None:
+    def send(_: Client, call: Call, done: DoneCallback) -> None:
         events = read_journal(tmp_path / "j").events
         sent.append(any(isinstance(event, Invoked) and event.call == call for event in events))
         done(Ok(), 0)  # Long ago: the journal's times must not go back for it.
 
     monkeypatch.setattr(Client, "send", send)
     journal, _ = await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], None)
-    times = [event.time for event in journal.events if not isinstance(event, Opened)]
+    times = [event.time for event in journal.events if not isinstance(event, JournalHeader)]
     assert set(sent) == {True}
     assert times == sorted(times)
 
@@ -181,7 +181,7 @@ async def test_every_client_that_is_opened_is_closed(tmp_path: Path) -> None:
 
 async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path: Path) -> None:
     journal, history = await campaign(tmp_path / "j", [Write("k", 1)], None)
-    notes = [event.words for event in journal.events if isinstance(event, Note)]
+    notes = [event.description for event in journal.events if isinstance(event, Note)]
     assert any("fault 0 failed" in text and "n0 is not running" in text for text in notes)
     assert not any(isinstance(event, FaultBegan) for event in journal.events)
     assert all(isinstance(op.outcome, Ok) for op in history.ops)
@@ -189,4 +189,4 @@ async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path
 
 
 def test_a_cluster_that_hangs_can_still_be_reported_as_unsettled() -> None:
-    assert ANSWER_MARGIN > 2 * QUESTION_MAX_S * 1e9, "ready() and waits() may both time out"
+    assert SETTLE_MARGIN > 2 * QUERY_TIMEOUT_S * 1e9, "ready() and waits() may both time out"

@@ -7,7 +7,7 @@ import signal
 from typing import cast
 
 from hearsay.live.executor import LiveRun
-from hearsay.live.run import _interruptible
+from hearsay.live.run import _run_interruptibly
 
 
 class _Run:
@@ -26,7 +26,7 @@ class _Run:
 
 def test_a_second_signal_does_not_disturb_the_nodes_that_are_ending() -> None:
     async def run() -> str | None:
-        problem = await _interruptible(cast("LiveRun", _Run()))
+        problem = await _run_interruptibly(cast("LiveRun", _Run()))
         signal.raise_signal(signal.SIGINT)
         return problem
 

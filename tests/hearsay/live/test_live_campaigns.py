@@ -146,9 +146,9 @@ def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked
     wait_until_dead(*nodes)
     assert processes_of(run.path) == []
     for recorded in (run.journal, run.path):
-        judged = hearsay_here("check", recorded, "--store", tmp_path)
-        assert judged.returncode == 3, judged
-        assert "the run ended before the cluster could settle" in judged.stdout
+        result = hearsay_here("check", recorded, "--store", tmp_path)
+        assert result.returncode == 3, result
+        assert "the run ended before the cluster could settle" in result.stdout
 
 
 @pytest.mark.deep
@@ -156,6 +156,6 @@ def test_two_campaigns_at_once_do_not_disturb_each_other(tmp_path: Path) -> None
     arguments = ("--time", "6", "--seed", "5")
     with started(tmp_path, *arguments) as one, started(tmp_path, *arguments) as other:
         for campaign in (one, other):
-            said, _ = campaign.communicate(timeout=TIMEOUT_S)
-            assert campaign.returncode == 0, said
+            message, _ = campaign.communicate(timeout=TIMEOUT_S)
+            assert campaign.returncode == 0, message
     assert len(list(RunStore(tmp_path).runs())) == 2

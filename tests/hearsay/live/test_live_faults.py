@@ -20,17 +20,17 @@ from hearsay.histories.journal import read_trace
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.conditions import Moment, SlowToSync
+from hearsay.nemesis.conditions import CrashMoment, SlowToSync
 from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, ZeroBlock
+from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
+from hearsay.nemesis.faults.damage import FlipBit, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import (
-    FailSync,
-    FillDisk,
-    LosePower,
-    ReadOnlyDisk,
-    SlowDisk,
-    TearLog,
+    CrashTorn,
+    DiskFailSync,
+    DiskFull,
+    DiskReadOnly,
+    DiskSlow,
+    PowerLoss,
 )
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate
@@ -105,7 +105,7 @@ async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watc
     require_supervisor()
     planned = [
         *(fault for fault, _ in ENDING),
-        *(SkewClock(All(), SECOND), FillDisk(All()), SlowDisk(All(), Nanos(MS))),
+        *(ClockSkew(All(), SECOND), DiskFull(All()), DiskSlow(All(), Nanos(MS))),
     ]
     runner = LiveSystem(raft, 3, nodes, random.Random(1), workload="register", faults=planned)
     async with runner as system:
@@ -128,16 +128,16 @@ async def cluster(shared: Watched) -> AsyncIterator[Watched]:
 ENDING = (
     (Kill(Follower()), ""),
     (Terminate(Leader()), "received a signal to stop"),
-    (LosePower(Leader()), ""),
-    (LosePower(Follower(), torn=True), ""),
-    (TearLog(Leader()), ""),
+    (PowerLoss(Leader()), ""),
+    (PowerLoss(Follower(), torn=True), ""),
+    (CrashTorn(Leader()), ""),
     (FlipBit(Follower()), ""),
     (ZeroBlock(Follower()), ""),
-    (LoseDisk(Leader()), ""),
-    (CrashAt(Leader(), Moment.AFTER_SYNC), ""),
-    (CrashAt(Follower(), Moment.BEFORE_WRITE, 3), ""),
-    (ReadOnlyDisk(Leader()), "Read-only file system"),
-    (FailSync(Follower()), "Input/output error"),
+    (WipeDisk(Leader()), ""),
+    (CrashAt(Leader(), CrashMoment.AFTER_SYNC), ""),
+    (CrashAt(Follower(), CrashMoment.BEFORE_WRITE, 3), ""),
+    (DiskReadOnly(Leader()), "Read-only file system"),
+    (DiskFailSync(Follower()), "Input/output error"),
 )
 FOUND = {
     "crash:torn": "cut an unfinished record off",
@@ -161,7 +161,7 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
         found = FOUND.get(kind_of(fault), "started")
         before = cluster.log(node).count(found)
         undone = await undo(injected, system.parts)
-        assert node in undone.words
+        assert node in undone.description
         assert undone.effect, undone
         assert await cluster.answers(node)
         await cluster.says(node, found, before + 1)
@@ -185,9 +185,9 @@ async def test_traces_have_the_true_time_whatever_the_clocks_say(cluster: Watche
     parts, rng, node = cluster.system.parts, random.Random(1), NodeId("n2")
     target = Named((node,))
     for fault in (
-        BumpClock(target, -3_600 * SECOND),
-        StrobeClock(target, Nanos(SECOND), Nanos(MS)),
-        DriftClock(target, 1_000_000),
+        ClockBump(target, -3_600 * SECOND),
+        ClockStrobe(target, Nanos(SECOND), Nanos(MS)),
+        ClockRate(target, 1_000_000),
     ):
         wrong = await inject(fault, parts, rng)
         await undo(await inject(Kill(target), parts, rng, [wrong]), parts)
@@ -202,14 +202,14 @@ async def test_traces_have_the_true_time_whatever_the_clocks_say(cluster: Watche
 
 async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(1)
-    full = await inject(FillDisk(Leader()), system.parts, rng)
+    full = await inject(DiskFull(Leader()), system.parts, rng)
     (node,) = full.nodes
     await cluster.says(node, "the disk is full")
-    assert system.nodes.runs(node)
+    assert system.nodes.is_running(node)
     assert (await undo(full, system.parts)).effect
     await cluster.says(node, "there is room on the disk again")
     await cluster.settle()
-    slow = await inject(SlowDisk(All(), Nanos(400 * MS)), system.parts, rng)
+    slow = await inject(DiskSlow(All(), Nanos(400 * MS)), system.parts, rng)
     clock = RunClock()
     await cluster.write()
     assert clock.now() >= 400 * MS
@@ -222,17 +222,19 @@ async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: W
     (node,) = replaced.nodes
     assert replaced.detail.startswith(f"follower; {node} was removed; deleted all files")
     assert not (cluster.directory / node / "wal.log").exists()
-    assert (await undo(replaced, system.parts)).words == f"{node} was added"
+    assert (await undo(replaced, system.parts)).description == f"{node} was added"
     await cluster.settle()
     assert await cluster.has_all_voters()
 
 
-@pytest.mark.parametrize("fault", [LoseDisk(All()), FlipBit(All()), ReplaceNode(All())])
+@pytest.mark.parametrize("fault", [WipeDisk(All()), FlipBit(All()), ReplaceNode(All())])
 async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
     injected = await inject(fault, cluster.system.parts, random.Random(1))
     is_replaced = isinstance(fault, ReplaceNode)
-    why = "is the last member" if is_replaced else "of the other voters would still have all data"
-    assert why in injected.detail
+    reason = (
+        "is the last member" if is_replaced else "of the other voters would still have all data"
+    )
+    assert reason in injected.detail
     assert 1 <= len(await cluster.statuses()) <= 2
 
 
@@ -240,16 +242,18 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
     system = cluster.system
     leader = await system.nodes.leader()
     follower = next(node for node in system.names if node != leader)
-    assert (await system.parts.members.remove(follower)).words == f"{follower} was removed"
-    assert (await system.parts.members.transfer(follower)).words == f"{follower} is not a voter"
+    assert (await system.parts.members.remove(follower)).description == f"{follower} was removed"
+    assert (
+        await system.parts.members.transfer(follower)
+    ).description == f"{follower} is not a voter"
     assert await system.parts.members.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
     over = deadline_after(SETTLED_S)
     # On a busy machine the election may outlast the old leader's patience.
     while (
-        said := (await system.parts.members.transfer(follower)).words
+        message := (await system.parts.members.transfer(follower)).description
     ) != "leadership was handed over":
-        assert not over(), said
+        assert not over(), message
         await cluster.settle()
         if await system.nodes.leader() == follower:
             break
@@ -265,7 +269,7 @@ async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched)
     removed = await inject(RemoveNode(Leader()), system.parts, rng)
     (node,) = removed.nodes
     assert removed.detail == f"leader; {node} was removed"
-    assert (await undo(removed, system.parts)).words == f"{node} was added"
+    assert (await undo(removed, system.parts)).description == f"{node} was added"
     await cluster.settle()
     removed = await inject(RemoveNode(Follower()), system.parts, rng)
     assert "was added" in await heal_all(system.parts)

@@ -59,5 +59,5 @@ def test_transactions_are_strict_serializable_whatever_happens_to_the_leader(
     assert set(did) == {"partition:isolate", "kill", "calls:drop-reply", "connections:half-open"}
     assert "replies on" in did["calls:drop-reply"]
     assert did["connections:half-open"].startswith(("closed one side of", "dropped"))
-    judged = hearsay_here("check", run.journal, "--workload", "append", "--json")
-    assert json.loads(judged.stdout)["verdict"] == "valid"
+    result = hearsay_here("check", run.journal, "--workload", "append", "--json")
+    assert json.loads(result.stdout)["verdict"] == "valid"

@@ -38,14 +38,14 @@ async def test_only_changes_are_recorded_and_a_failing_leader_is_no_mistake(tmp_
         observer = Observer(running, path, lambda: now)
         told: list[str] = []
         for _ in range(2):
-            await observer.look()
-            await observer.ask(told.append)
+            await observer.poll_nodes()
+            await observer.poll_leader(told.append)
         await running.nodes.kill(NodeId("n0"))
         system.leads = "nobody"
-        await observer.look()
-        await observer.ask(told.append)
+        await observer.poll_nodes()
+        await observer.poll_leader(told.append)
         assert told == ["n0", "n0", ""]
-        assert running.guarded.wrong is None
+        assert running.guarded.user_error is None
     assert read_observations(path) == [
         *(Up(now, "n0"), LogSize(now, "n0", len("hello\n")), Leading(now, "n0")),
         *(Down(now, "n0"), Leading(now, "")),

@@ -14,12 +14,12 @@ from typing import Any, NoReturn
 import pytest
 
 import hearsay
-from hearsay import Call, Controlled, JudgedRun, Node, Ok, Outcome, Read, System, in_steps
+from hearsay import Call, Controlled, Node, Ok, Outcome, Read, RunResult, System, in_steps
 from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.mistakes import UserCodeFailed
 from hearsay.campaign import jobs, work
 from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.records import Ran
+from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
 from hearsay.cli.failures import explain_failure
 from hearsay.lab.cluster.system import GossipRaft
@@ -28,9 +28,9 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.links.proxy.connection import Connection
 from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.nodes import nodes
-from hearsay.system_under_test.nodes.logs import LogWatch
+from hearsay.system_under_test.nodes.logs import AlarmScanner
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.errors import ProcessControlError, ProcessFailed
 from hearsay.system_under_test.user_code import client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.workloads.generators.base import Stagger
@@ -65,7 +65,7 @@ class Idle(System):
     def close(self) -> None: ...
 
 
-def run(folder: Path, system: System, fault: str = "kill") -> JudgedRun:
+def run(folder: Path, system: System, fault: str = "kill") -> RunResult:
     (schedule := folder / "faults.toml").write_text(FAULT.format(fault))
     store = folder / "runs"
     return hearsay.run(
@@ -95,8 +95,8 @@ def tracebacks_stay_here(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     ("owner", "name"),
     [
         (Connection, "open"),
-        (LogWatch, "look"),
-        (client, "_outcome_in"),
+        (AlarmScanner, "look"),
+        (client, "_to_outcome"),
         (Stagger, "next"),
     ],
     ids=["callback", "background task", "call", "generator"],
@@ -105,17 +105,17 @@ def test_an_exception_in_hearsay_ends_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owner: object, name: str
 ) -> None:
     monkeypatch.setattr(owner, name, broken)
-    said, code = failure_of(tmp_path, Idle())
+    message, code = failure_of(tmp_path, Idle())
     assert code == 4
-    assert "a bug in Hearsay" in said
-    assert "it is broken" in said
+    assert "a bug in Hearsay" in message
+    assert "it is broken" in message
 
 
 async def test_an_exception_in_the_built_in_system_is_not_blamed_on_the_user() -> None:
     guarded = GuardedSystem(GossipRaft())  # Without ``for_run`` it has no connections to ask.
     with pytest.raises(AttributeError):
         await guarded.leader(())
-    assert guarded.wrong is None
+    assert guarded.user_error is None
 
 
 async def test_report_of_asyncio_about_itself_ends_nothing() -> None:
@@ -135,9 +135,9 @@ def test_a_users_fault_that_raises_is_bad_input(tmp_path: Path, method: str, fau
         raise PermissionError("not allowed")
 
     methods: dict[str, Any] = {"pause": lambda *_: None, "resume": lambda *_: None, method: refuse}
-    said, code = failure_of(tmp_path, type("Refusing", (Idle, Controlled), methods)(), fault)
+    message, code = failure_of(tmp_path, type("Refusing", (Idle, Controlled), methods)(), fault)
     assert code == 2
-    assert "PermissionError: not allowed" in said
+    assert "PermissionError: not allowed" in message
 
 
 class Elsewhere(Idle, Controlled):
@@ -161,13 +161,13 @@ class Elsewhere(Idle, Controlled):
 def test_a_kill_that_kills_nothing_ends_the_run_and_is_undone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(nodes, "SILENCE_MAX_S", 0)
-    monkeypatch.setattr(nodes, "HANG_UP_MAX_S", 0.05)
+    monkeypatch.setattr(nodes, "PORT_CLOSE_TIMEOUT_S", 0)
+    monkeypatch.setattr(nodes, "HANG_UP_TIMEOUT_S", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as server:
         system = Elsewhere(server.getsockname()[1])
-        said, code = failure_of(tmp_path, system)
+        message, code = failure_of(tmp_path, system)
     assert code == 4
-    assert "n0 was killed, but something still listens" in said
+    assert "n0 was killed, but something still listens" in message
     assert system.orders == ["kill n0", "start n0"]
 
 
@@ -189,12 +189,12 @@ async def test_a_killed_node_may_leave_a_port_that_hangs_up_without_a_word(
             transport.write(greeting)
             transport.close()
 
-    monkeypatch.setattr(nodes, "SILENCE_MAX_S", 0)
-    monkeypatch.setattr(nodes, "HANG_UP_MAX_S", TIMEOUT_S)
+    monkeypatch.setattr(nodes, "PORT_CLOSE_TIMEOUT_S", 0)
+    monkeypatch.setattr(nodes, "HANG_UP_TIMEOUT_S", TIMEOUT_S)
     async with await asyncio.get_running_loop().create_server(HangsUp, "127.0.0.1") as server:
         system = Elsewhere(server.sockets[0].getsockname()[1])
         async with LiveSystem(system, 1, tmp_path, random.Random(1)) as running:
-            with pytest.raises(OutOfControl) if greeting else nullcontext():
+            with pytest.raises(ProcessControlError) if greeting else nullcontext():
                 await running.nodes.kill(running.names[0])
 
 
@@ -202,12 +202,12 @@ def test_a_process_that_survives_its_kill_ends_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def survives(pid: int) -> NoReturn:
-        raise OutOfControl(f"process {pid} survived SIGKILL")
+        raise ProcessControlError(f"process {pid} survived SIGKILL")
 
     monkeypatch.setattr(tree, "kill", survives)
-    said, code = failure_of(tmp_path, Idle())
+    message, code = failure_of(tmp_path, Idle())
     assert code == 4
-    assert "survived SIGKILL" in said
+    assert "survived SIGKILL" in message
 
 
 def test_a_system_that_never_settles_at_its_start_is_not_judged(
@@ -218,9 +218,9 @@ def test_a_system_that_never_settles_at_its_start_is_not_judged(
             return f"{nodes[0].name} knows no leader"
 
     monkeypatch.setattr(live, "recovery_timeout_s", lambda _: 0)
-    said, code = failure_of(tmp_path, Leaderless())
+    message, code = failure_of(tmp_path, Leaderless())
     assert code == 4
-    assert "nothing was tested: n0 knows no leader" in said
+    assert "nothing was tested: n0 knows no leader" in message
 
 
 def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -> None:
@@ -234,9 +234,9 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
         def kill(self, node: Node) -> None:
             (node.directory / "python").unlink()
 
-    said, code = failure_of(tmp_path, Uninstalled())
+    message, code = failure_of(tmp_path, Uninstalled())
     assert code == 4
-    assert "cannot run n0" in said
+    assert "cannot run n0" in message
 
 
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
@@ -261,8 +261,8 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
     monkeypatch.setattr("hearsay.library.run.run_live", broken)
-    ran = work.perform(place, jobs.Run(task=Task(number=0, live=True, seed=1, given={})))
-    assert isinstance(ran, Ran)
+    ran = work.run_job(place, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={})))
+    assert isinstance(ran, TaskResult)
     assert ran.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence
     assert (tmp_path / ran.logs / "run.json").is_file()

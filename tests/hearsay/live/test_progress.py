@@ -40,9 +40,9 @@ def run(project: Path, typed: str, code: int) -> tuple[str, RunDirectory]:
 
 
 def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(project: Path) -> None:
-    said, made = run(project, "--faults kill --time 8 --seed 1", 0)
-    assert "no leader is known" not in said
-    assert "restart" in said
+    message, made = run(project, "--faults kill --time 8 --seed 1", 0)
+    assert "no leader is known" not in message
+    assert "restart" in message
     began = [it for it in read_journal(made.journal).events if isinstance(it, FaultBegan)]
     assert not made.read_schedule().is_paced
     assert len(made.read_schedule().steps) == len(began) + 1
@@ -57,9 +57,9 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     edit(project / "server.py", SERVE, SERVE + stall)
     edit(project / "server.py", "import json", "import json, time")
     edit(project / "system.py", "(System):\n", f"(System):\n    stall_max_s = {limit}\n")
-    said, _ = run(project, "--faults none --time 3 --timeout 5s", code)
-    assert "longest stall" in said
-    assert ("n0: compacting" in said) == bool(code)
+    message, _ = run(project, "--faults none --time 3 --timeout 5s", code)
+    assert "longest stall" in message
+    assert ("n0: compacting" in message) == bool(code)
 
 
 @pytest.mark.deep
@@ -81,8 +81,8 @@ def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
     edit(project / "system.py", "    def command(", f"{never}    def command(")
     fast = 'at = "1 s"\nlasts = "1 s"\nkind = "clock:rate"\ntarget = "all"\nppm = 1000000'
     (project / "fast.toml").write_text(f"[[fault]]\n{fast}")
-    said, _ = run(project, "--schedule fast.toml --time 3 --timeout 30s", code)
-    assert ("Hearsay has slowed down n0" in said) == bool(threads)
+    message, _ = run(project, "--schedule fast.toml --time 3 --timeout 30s", code)
+    assert ("Hearsay has slowed down n0" in message) == bool(threads)
 
 
 def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Path) -> None:
@@ -93,8 +93,8 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
     edit(project / "server.py", SERVE, SERVE + dies.replace("'n1' in", "'/n1/' in"))
     edit(project / "server.py", "asyncio.run(", "assert not Path('dead').exists()\nasyncio.run(")
     edit(project / "system.py", "(System):\n", "(System):\n    promises = 'monotonic-reads'\n")
-    said, made = run(project, "--nodes 3 --faults none --time 1", 1)
-    assert "n1 died by itself" in said
+    message, made = run(project, "--nodes 3 --faults none --time 1", 1)
+    assert "n1 died by itself" in message
     events = read_journal(made.journal).events
     [settled] = (it for it in events if isinstance(it, Settled))
     assert settled.detail == "n1 died for good"
@@ -110,8 +110,8 @@ def test_clients_that_all_hang_in_connect_get_a_warning(project: Path) -> None:
         "        return Client(",
         "        await asyncio.sleep(1)\n        return Client(",
     )
-    said, _ = run(project, "--faults none --time 3 --timeout 200ms", 0)
-    assert "all clients hung in connect()" in said
+    message, _ = run(project, "--faults none --time 3 --timeout 200ms", 0)
+    assert "all clients hung in connect()" in message
 
 
 PLAIN = """

@@ -39,9 +39,9 @@ async def test_a_standby_need_not_listen_but_must_run(tmp_path: Path) -> None:
     system = LiveSystem(Standby(), 1, tmp_path, random.Random(1))
     async with asyncio.timeout(TIMEOUT_S), system:
         await system.nodes.kill(*system.names)
-        assert await system.unreachable()
+        assert await system.probe_connectivity()
         await system.nodes.start(*system.names)
-        assert await system.unreachable() is None
+        assert await system.probe_connectivity() is None
 
 
 @pytest.mark.parametrize("founder", ["pass", LISTENS_ONCE])

@@ -18,9 +18,9 @@ from hearsay.histories.cluster.event import Completed, Note
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.harness_stalls import despite_stalls
-from hearsay.judging.judge import judge_all
-from hearsay.live.run_loop import BEAT_NS, RunLoop, stalled_ns
+from hearsay.judging.harness_stalls import check_discounting_stalls
+from hearsay.judging.judge import run_checks
+from hearsay.live.run_loop import TICK_NS, RunLoop, stalled_ns
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import after, virtual_run
 
@@ -37,7 +37,7 @@ def test_the_clock_of_the_loop_leaves_out_stalls(steps: list[int], *, is_over: b
             times.append(times[-1] + step)
             await pause(0)
         assert over() == waiting.done() == is_over
-        assert stalled_ns() == (0 if is_over else STALL - BEAT_NS)
+        assert stalled_ns() == (0 if is_over else STALL - TICK_NS)
 
     with asyncio.Runner(loop_factory=partial(RunLoop, lambda: times[-1])) as runner:
         runner.run(main())
@@ -67,14 +67,14 @@ def test_a_bound_in_seconds_must_be_broken_without_the_stall(
         "process 0: write k 1 [0.1 s, 0.2 s]\nprocess 0: write k 2 [0.3 s, 0.4 s]\n"
         f"process 1: read k -> 1 [{read_at} s, {read_at}.1 s]"
     )
-    asked = CheckOptions(
+    requested = CheckOptions(
         model="register", consistency_models=("bounded-staleness",), staleness_max_seconds=5
     )
-    checkers = {"stale": check_spec_of(asked).checkers[0]}
+    checkers = {"stale": check_spec_of(requested).checkers[0]}
 
     def judge(history: History) -> dict[str, Verdict]:
-        return judge_all(checkers, history, Budget())
+        return run_checks(checkers, history, Budget())
 
     assert isinstance(judge(history)["stale"], Invalid)
     stall = Note(time=Nanos(101 * SECOND), text="", stalled_ns=STALL)
-    assert isinstance(despite_stalls(judge, history, [stall])["stale"], kind)
+    assert isinstance(check_discounting_stalls(judge, history, [stall])["stale"], kind)

@@ -41,11 +41,11 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
     tmp_path: Path, smart: bool
 ) -> None:
     system = Redirected(smart=smart)
-    async with LiveSystem(system, 2, tmp_path, random.Random(1), contact=Contact.ROAMING) as nodes:
+    async with LiveSystem(system, 2, tmp_path, random.Random(1), routing=Contact.ROAMING) as nodes:
         await nodes.nodes.kill(nodes.names[0])
         client = nodes.client(ProcessId(7), 0)
         first, second = [await client.call(Write("k", value)) for value in (1, 2)]
-        assert (isinstance(first, Failed), second, client.asked) == (not smart, Ok(), "n1")
+        assert (isinstance(first, Failed), second, client.last_node) == (not smart, Ok(), "n1")
         (node,) = system.connected
         contact, other = ("n0", "n1") if smart else ("n1", "n0")
         assert (node.name, node.process) == (contact, 7)
@@ -61,7 +61,7 @@ async def test_a_process_keeps_its_smart_client_when_its_node_dies_for_good(
     async with LiveSystem(system, 2, tmp_path, random.Random(1)) as nodes:
         old = nodes.client(ProcessId(0), 0)
         await old.call(Write("k", 1))
-        monkeypatch.setattr(nodes.nodes, "dead_for_good", lambda: ["n0"])
+        monkeypatch.setattr(nodes.nodes, "crashed", lambda: ["n0"])
         for client in (old, nodes.client(ProcessId(1), 0)):
             await client.call(Write("k", 2))
             await client.close()
@@ -76,6 +76,6 @@ class Stuck(Idle):
 
 async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
     async with LiveSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
-        assert await nodes.unreachable() is None
+        assert await nodes.probe_connectivity() is None
         waits = (Wait("n0", (), "it waits for its disk"),)
         assert await nodes.settle(0) == Settling(reason="n0 lags", waits=waits)

@@ -17,7 +17,7 @@ from hearsay.driver.driver import Phase
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import ProcessId
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.live.online_check import StopOnViolation, monitor_for
 from hearsay.workloads.catalogue import all_checkers, workload
@@ -27,11 +27,11 @@ class Onlooker:
     def __init__(self) -> None:
         self.events: list[Event] = []
 
-    def saw(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         self.events.append(event)
 
-    def enter_phase(self, phase: Phase, over: Nanos) -> None:
-        raise AssertionError(phase, over)
+    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        raise AssertionError(phase, deadline)
 
 
 def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
@@ -47,11 +47,13 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
         Completed(time=Nanos(4), op=1, process=two, outcome=Ok(None)),
     ]
     for event in events:
-        stopper.saw(event)
+        stopper.on_event(event)
     assert reasons == []
     for number in range(2, 5):
-        stopper.saw(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
-        stopper.saw(Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok(1)))
+        stopper.on_event(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
+        stopper.on_event(
+            Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok(1))
+        )
     assert len(reasons) == 1
     assert "key x: process 1: read x -> nil" in reasons[0]
     assert len(onlooker.events) == 10
@@ -59,7 +61,7 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
 
 @pytest.mark.parametrize(("bug", "stopped"), [("stale-read", 1), (None, 0)])
 def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, stopped: int) -> None:
-    plan = draw_plan(3, {"workload": "register", "faults": ("partition",), "bug": bug})
+    plan = sample_plan(3, {"workload": "register", "faults": ("partition",), "bug": bug})
     run = simulate(plan)
     is_bad = isinstance(run.verdicts(Budget())["linearizable"], Invalid)
     assert is_bad == bool(stopped), "another seed is needed"
@@ -69,7 +71,7 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     )
     seen = 0
     for event in run.events:
-        stopper.saw(event)
+        stopper.on_event(event)
         seen += not reasons
     assert len(reasons) == stopped
     if stopped:
@@ -94,9 +96,9 @@ def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.Monk
     process = ProcessId(0)
     calls: list[Call] = [Write("x", 1), Write("x", 2), Read("x"), Read("x")]
     for op, call in enumerate(calls):
-        assert stopper.mistake is None
-        stopper.saw(Invoked(time=Nanos(2 * op), op=op, process=process, call=call))
-        stopper.saw(Completed(time=Nanos(2 * op + 1), op=op, process=process, outcome=Ok()))
-    assert reasons == [str(stopper.mistake)]
+        assert stopper.user_error is None
+        stopper.on_event(Invoked(time=Nanos(2 * op), op=op, process=process, call=call))
+        stopper.on_event(Completed(time=Nanos(2 * op + 1), op=op, process=process, outcome=Ok()))
+    assert reasons == [str(stopper.user_error)]
     assert "Spinning did not return within 0.2 s" in reasons[0]
     assert "test_stop_on_violation.py:" in reasons[0]

@@ -19,14 +19,14 @@ from typing import Any
 import pytest
 from hypothesis import Phase, find, settings
 
-from hearsay import JudgedRun
+from hearsay import RunResult
 from hearsay import run as run_system
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.journal import read_journal
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.target_failure import start_of
+from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.strategies import schedules
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay
@@ -126,8 +126,8 @@ def test_a_replay_is_identical_whatever_else_has_changed_but_another_seed_is_not
     compileall.compile_dir(project, quiet=1, maxlevels=0)
     for number in range(2_000):
         (project / f"unrelated-{number}.txt").touch()
-    said = say(ROOT, "replay", first.path, "--store", project / "runs", code=1)
-    assert "The replay is identical" in said
+    message = say(ROOT, "replay", first.path, "--store", project / "runs", code=1)
+    assert "The replay is identical" in message
     assert records(latest(project)) == records(first)
     hearsay("run", *FAILING, "--machine", "seed=3", cwd=project)
     assert latest(project).journal.read_bytes() != first.journal.read_bytes()
@@ -152,10 +152,10 @@ def test_a_replay_that_has_done_nothing_until_then_differs(project: Path) -> Non
 def test_a_replay_that_differs_names_the_line_and_the_file(project: Path) -> None:
     made(project, "run", *FAILING, code=1)
     edit(project / "server.py", 'file.open("a")', 'file.open("a", buffering=1)')
-    said = say(project, "replay", code=0)
-    assert "The replay differs" in said
-    assert "first in line " in said
-    changed = [line.split()[1] for line in said.splitlines() if line.startswith("  changed")]
+    message = say(project, "replay", code=0)
+    assert "The replay differs" in message
+    assert "first in line " in message
+    changed = [line.split()[1] for line in message.splitlines() if line.startswith("  changed")]
     assert changed == [str(project / "server.py")]
 
 
@@ -215,7 +215,7 @@ def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) 
         typed = ("--schedule", "faults.toml", "--time", "5", "--seed", seed)
         hearsay("run", *STORE, *typed, cwd=project)
         journals.append(read_journal(latest(project).journal).events[1:])
-    due = start_of(journals[0]) + 3 * 10**9
+    due = main_phase_start_ns(journals[0]) + 3 * 10**9
     before = [[it for it in events if getattr(it, "time", 0) < due] for events in journals]
     assert before[0] == before[1] == before[2]
     assert any(isinstance(it, FaultBegan) for it in before[0])
@@ -237,8 +237,8 @@ def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) ->
         "print('answer', file.readline())\n"
     )
     asking = f"{sys.executable} ask.py $N0 && ls $N0_DIRECTORY"
-    said = say(project, "replay", "--until", "failure", "--exec", asking, code=0)
-    assert all(it in said for it in ("identical", 'answer {"value"', "store.log"))
+    message = say(project, "replay", "--until", "failure", "--exec", asking, code=0)
+    assert all(it in message for it in ("identical", 'answer {"value"', "store.log"))
     assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
     assert "within 60 s" in say(project, "replay", "--until", "2", "--exec", "sleep 99", code=4)
     assert "one future" in say(project, "replay", "--until", "2", "--then", "1..2", code=2)
@@ -280,8 +280,8 @@ def test_the_plugin_takes_a_class_from_the_file_of_a_test(project: Path) -> None
 
 
 def test_a_run_that_was_stopped_at_a_violation_replays(project: Path) -> None:
-    said = say(project, "run", *FAILING, "--stop-on-violation", code=1)
-    assert "stopped at a violation" in said
+    message = say(project, "run", *FAILING, "--stop-on-violation", code=1)
+    assert "stopped at a violation" in message
     assert "The replay is identical" in say(project, "replay", code=1)
 
 
@@ -295,7 +295,7 @@ def test_a_run_that_was_interrupted_replays(project: Path) -> None:
 
 def test_the_machine_dies_with_hearsay(project: Path) -> None:
     with under_way(project) as process:
-        family = tree.living(process.pid)
+        family = tree.list_tree(process.pid)
     assert len(family) > 3
     wait_until_dead(*(member.pid for member in family))
 
@@ -326,22 +326,22 @@ def test_each_reading_of_a_clock_is_at_least_a_microsecond_after_the_last(projec
 
 def test_a_program_that_spins_is_named_and_the_logs_survive(project: Path) -> None:
     at_start(project, "print('here', flush=True)\nwhile True: pass")
-    said = say(project, "run", *FAILING, code=4)
-    assert all(it in said for it in ("of n0 spins without any system call", "server.py"))
+    message = say(project, "run", *FAILING, code=4)
+    assert all(it in message for it in ("of n0 spins without any system call", "server.py"))
     assert "here" in latest(project).logs()["n0"].read_text()
 
 
 def test_a_lack_of_memory_is_not_the_systems_fault(project: Path) -> None:
     at_start(project, "ballast = b'x' * (300 << 20)")
-    said = say(project, "run", *FAILING, "--machine", "memory-mb=256", code=4)
-    assert "raise --machine memory-mb" in said
+    message = say(project, "run", *FAILING, "--machine", "memory-mb=256", code=4)
+    assert "raise --machine memory-mb" in message
 
 
 def test_a_node_that_cannot_start_is_reported_as_in_a_live_run(project: Path) -> None:
     at_start(project, "raise SystemExit('no licence')")
-    said = say(project, "run", *FAILING, code=4)
-    assert "no licence" in said
-    assert "/run/hearsay" not in said
+    message = say(project, "run", *FAILING, code=4)
+    assert "no licence" in message
+    assert "/run/hearsay" not in message
     assert "make it again with: hearsay run" in say(project, "replay", code=2)
 
 
@@ -349,7 +349,7 @@ def test_hypothesis_finds_and_shrinks_a_schedule_that_always_fails(project: Path
     system = project / "system.py"
     options: dict[str, Any] = {"faults": "pause,kill", "time": 4, "rate": 30}
 
-    def run_with(schedule: Schedule) -> JudgedRun:
+    def run_with(schedule: Schedule) -> RunResult:
         store = project / "runs"
         return run_system(
             system, schedule=schedule, deterministic=True, seed=1, store=store, **options

@@ -12,7 +12,7 @@ import pytest
 
 import hearsay
 from hearsay.base.errors import BadInput
-from hearsay.campaign.spec import choices_of, spec_for, tasks_of
+from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.machine import kernel, machine
 from hearsay.machine.settings import MachineSettings, machine_settings
 from tests.commands import hearsay_here
@@ -111,7 +111,7 @@ def test_another_source_stops_the_build_and_leaves_nothing(
 )
 def test_a_known_version_is_preferred_to_the_newest(versions: str, best: str) -> None:
     packages = [f"linux-source-{version}" for version in versions.split()]
-    assert kernel._best_of(packages) == f"linux-source-{best}"
+    assert kernel._choose_package(packages) == f"linux-source-{best}"
 
 
 def test_the_seed_of_a_machine_is_that_of_its_run_unless_it_is_set() -> None:
@@ -137,12 +137,14 @@ def test_an_object_that_the_machine_cannot_import_is_refused() -> None:
 
 def test_only_deterministic_campaigns_vary_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     pretend_a_kernel()
-    monkeypatch.setattr(machine, "_available_memory", lambda: 1 << 40)
+    monkeypatch.setattr(machine, "_available_memory_bytes", lambda: 1 << 40)
 
     def machines(**typed: object) -> set[str]:
-        spec, _ = spec_for({"workload": "register", "faults": "kill", **typed}, 20)
+        spec, _ = default_spec({"workload": "register", "faults": "kill", **typed}, 20)
         tasks = tasks_of(spec, 0, choices_of(spec))
-        return {"=".join(it) for task in tasks for it in task.given.get("machine", {}).items()}
+        return {
+            "=".join(it) for task in tasks for it in task.given_options.get("machine", {}).items()
+        }
 
     assert machines() == set()
     varied = machines(deterministic=True, machine=["sync_us=7"])

@@ -69,7 +69,7 @@ def opened(browser: Browser, document: Path, **options: Any) -> Iterator[Opened]
     try:
         page = context.new_page()
         tab = Opened(page)
-        page.on("console", lambda said: tab.complaints.append(f"{said.type}: {said.text}"))
+        page.on("console", lambda message: tab.complaints.append(f"{message.type}: {message.text}"))
         page.on("pageerror", lambda error: tab.complaints.append(f"error: {error}"))
         page.on(
             "request",

@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from hearsay.base.names import Nanos
-from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
+from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
@@ -48,10 +48,10 @@ def hostile_report() -> ReportData:
         verdict=Invalid((anomaly, cycle)),
         checks=(CheckResult(NASTY[2], Invalid((anomaly, cycle))),),
         history=History.of(ops, (fault,)),
-        cluster=ClusterLife(
-            leaderships=(Leadership(node=NASTY[0], term=1, from_at=1, until_at=9),),
+        cluster=ClusterTimeline(
+            leaderships=(Leadership(node=NASTY[0], term=1, since_ns=1, until_ns=9),),
             boots=(Boot(node=NASTY[1], at=2, incarnation=1, term=1),),
-            ends=tuple(End(node=text, at=4_000_000, reason=text) for text in NASTY),
+            ends=tuple(ProcessExit(node=text, at=4_000_000, reason=text) for text in NASTY),
             roles={text: (Point(3, "leader"), Point(9, text)) for text in NASTY},
             logs={text: (Point(3, (1, 1)),) for text in NASTY},
             sources={text: (Point(3, text),) for text in NASTY},

@@ -8,7 +8,7 @@ from typing import Final
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
+from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.call import (
     Append,
@@ -147,7 +147,7 @@ def _at(second: float) -> int:
     return int(second * SECOND)
 
 
-def synthetic_cluster() -> ClusterLife:
+def synthetic_cluster() -> ClusterTimeline:
     led = (("n0", 1, 0.4, 7.3), ("n1", 2, 5.2, 13.9), ("n0", 3, 14.0, 18.7), ("n2", 5, 18.9, 34.0))
     boots = (("n0", 1, 0, -1.2), ("n1", 1, 0, -1.1), ("n2", 1, 0, -1.0), ("n2", 2, 2, 11.0))
     terms = {
@@ -168,8 +168,8 @@ def synthetic_cluster() -> ClusterLife:
         "n2": ((0.5, "n0"), (5.3, "n1"), (14.1, "n1"), (15.0, "n0")),
     }
     commits = {node: _commits(node, lag) for lag, node in enumerate(NODES)}
-    return ClusterLife(
-        ends=(End(node="n2", at=_at(9.4), reason=""),),
+    return ClusterTimeline(
+        ends=(ProcessExit(node="n2", at=_at(9.4), reason=""),),
         roles={node: tuple(points) for node, points in roles.items()},
         logs={
             node: tuple(Point(point.at, (point.value + 2, 1)) for point in points)
@@ -180,7 +180,7 @@ def synthetic_cluster() -> ClusterLife:
             for node, steps in sources.items()
         },
         leaderships=tuple(
-            Leadership(node=node, term=term, from_at=_at(a), until_at=_at(b))
+            Leadership(node=node, term=term, since_ns=_at(a), until_ns=_at(b))
             for node, term, a, b in led
         ),
         boots=tuple(
@@ -207,7 +207,7 @@ def _commits(node: str, lag: int) -> tuple[Point[int], ...]:
     return tuple(points)
 
 
-EMPTY_CLUSTER: Final = ClusterLife(
+EMPTY_CLUSTER: Final = ClusterTimeline(
     leaderships=(),
     boots=(),
     ends=(),
@@ -308,7 +308,7 @@ def report_of(
     history: History,
     verdicts: dict[str, Verdict],
     *,
-    cluster: ClusterLife | None = None,
+    cluster: ClusterTimeline | None = None,
     notes: tuple[Note, ...] = (),
     messages: Messages = NO_MESSAGES,
 ) -> ReportData:

@@ -87,8 +87,8 @@ def test_an_arrow_joins_the_very_steps(
     kind: str, one: str, other: str, ends: tuple[str, str]
 ) -> None:
     first, second = _boxes(one, other, kind)
-    assert (first.lines[first.left], second.lines[second.entered]) == ends
-    assert (second.left, first.entered) == (0, 0), "real time concerns whole transactions"
+    assert (first.lines[first.out_line], second.lines[second.in_line]) == ends
+    assert (second.out_line, first.in_line) == (0, 0), "real time concerns whole transactions"
 
 
 def test_a_long_transaction_and_a_long_list_are_cut_down_to_what_the_arrow_needs() -> None:

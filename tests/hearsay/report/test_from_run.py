@@ -11,8 +11,8 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.judging.analysis import Analysis, analyze
 from hearsay.lab.diagnosis import inspector
-from hearsay.lab.diagnosis.inspector import CAPTURED
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.diagnosis.inspector import CAPTURED_REMARK
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.report import writing
 from hearsay.report.writing import messages_of, store_verdict
@@ -20,7 +20,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
+PLAN = sample_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 
 
 @pytest.fixture(scope="module")
@@ -35,7 +35,7 @@ def test_a_simulated_run_is_asked_again_for_its_messages(
 ) -> None:
     analysis = analyze(stored[1], Budget())
     messages, routes = messages_of(analysis), analysis.inspector.routes()
-    assert messages.remark.startswith(CAPTURED)
+    assert messages.remark.startswith(CAPTURED_REMARK)
     assert "gossip" in {arrow.kind for arrow in messages.arrows}, "which traces do not tell"
     assert any("answered" in trail for trail in routes.values())
 
@@ -44,7 +44,7 @@ def test_where_other_code_simulated_it_traces_tell_what_they_can(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     analysis = analyze(stored[1], Budget())
-    other = draw_plan(12, {"workload": "register", "nodes": 3, "time_s": 6.0})
+    other = sample_plan(12, {"workload": "register", "nodes": 3, "time_s": 6.0})
     monkeypatch.setattr(inspector, "read_plan", lambda _: other)
     messages, routes = messages_of(analysis), analysis.inspector.routes()
     assert messages.remark.startswith("Nodes do not record messages")
@@ -60,7 +60,7 @@ def test_a_report_without_messages_is_a_report(
     monkeypatch.setattr(
         inspector, "capture", Mock(side_effect=RuntimeError("nobody listens today"))
     )
-    assert store_verdict(store, run, analysis).no_report == ""
+    assert store_verdict(store, run, analysis).report_error == ""
     assert "nobody listens today" in run.report.read_text(encoding="utf-8")
 
 
@@ -72,9 +72,9 @@ def test_a_report_that_cannot_be_written_leaves_the_verdict(
 
     store, run, analysis = stored
     run.verdict.unlink(missing_ok=True)
-    monkeypatch.setattr(writing, "replace_file", full)
+    monkeypatch.setattr(writing, "write_atomically", full)
     done = store_verdict(store, run, analysis)
-    assert "No space left on device" in done.no_report
+    assert "No space left on device" in done.report_error
     assert run.read_verdict() == done.analysis.verdict
 
 

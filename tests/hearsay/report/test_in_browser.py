@@ -269,8 +269,8 @@ def test_the_timeline_opens_at_the_violation(show: Show, width: int) -> None:
         tab.page.set_viewport_size({"width": width, "height": 900})
         tab.page.reload()
         start, length = tab.view()
-        assert start <= span.began / 1e6 <= span.ended / 1e6 <= start + length
-        assert length <= (span.ended - span.began) / 1e6 * 1.3 + 1_001
+        assert start <= span.began_ns / 1e6 <= span.ended_ns / 1e6 <= start + length
+        assert length <= (span.ended_ns - span.began_ns) / 1e6 * 1.3 + 1_001
 
 
 def test_the_window_in_the_strip_moves_every_plot(show: Show) -> None:
@@ -550,7 +550,7 @@ def test_messages_are_told_where_the_pointer_is(show: Show) -> None:
 
 def test_crowded_messages_begin_with_one_node_and_services_have_a_line(show: Show) -> None:
     report = invalid_report()
-    at = anomaly_views(report)[0].span.at  # type: ignore[union-attr]  # It has a time.
+    at = anomaly_views(report)[0].span.at_ns  # type: ignore[union-attr]  # It has a time.
     links = [("n0", "lin-kv", "cas"), *[("n1", "n2", "gossip")] * 600]
     arrows = tuple(
         Arrow(departed=at, arrived=None, source=source, target=target, kind=kind, text="{}")

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.base.names import Nanos
-from hearsay.checker.raft.life import ClusterLife, Point, cluster_life
+from hearsay.checker.raft.life import ClusterTimeline, Point, cluster_timeline
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
 from hearsay.histories.op import FOREVER
-from hearsay.histories.pairing import pair
-from hearsay.report.cluster_timeline import NO_ROLE, life_of
-from hearsay.report.payload import TextTable, cluster_payload
+from hearsay.histories.pairing import pair_events
+from hearsay.report.cluster_timeline import NO_ROLE, build_timeline
+from hearsay.report.payload import StringTable, cluster_payload
 
 
 def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True) -> list[Event]:
@@ -36,23 +36,23 @@ def life(
     observations: Sequence[Observation],
     *statuses: tuple[int, Status],
     trace: Sequence[NodeEvent] = (),
-) -> ClusterLife:
+) -> ClusterTimeline:
     polls = [
-        StatusPoll(node="n0", life=1, asked=Nanos(at), answered=Nanos(at), status=status)
+        StatusPoll(node="n0", incarnation=1, requested=Nanos(at), answered=Nanos(at), status=status)
         for at, status in statuses
     ]
-    return life_of(
+    return build_timeline(
         ("n0", "n1"),
-        cluster_life({"n0": trace}),
+        cluster_timeline({"n0": trace}),
         events=EVENTS,
-        faults=pair(EVENTS).faults,
+        faults=pair_events(EVENTS).faults,
         polls=polls,
         observations=observations,
     )
 
 
-def outages(cluster: ClusterLife) -> list[object]:
-    nodes = cluster_payload(cluster, pair(EVENTS).faults, TextTable(), 100)["nodes"]
+def outages(cluster: ClusterTimeline) -> list[object]:
+    nodes = cluster_payload(cluster, pair_events(EVENTS).faults, StringTable(), 100)["nodes"]
     assert isinstance(nodes, list)
     return [node["down"] for node in nodes]
 
@@ -74,7 +74,7 @@ def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() ->
     cluster = life(named, (3, Status(term=4)))
     assert cluster.roles["n0"] == (Point(2, "leader"), Point(11, NO_ROLE))
     assert cluster.terms == {"n0": (Point(3, 4),), "n1": ()}
-    periods = [(led.node, led.from_at, led.until_at) for led in cluster.leaderships]
+    periods = [(led.node, led.since_ns, led.until_ns) for led in cluster.leaderships]
     assert periods == [("n0", 2, 11), ("n1", 14, FOREVER)]
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hearsay.checker.two_logs import LogExcerpt, ShownEntry, TwoLogs
+from hearsay.checker.two_logs import ExcerptEntry, LogDiff, LogExcerpt
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
-from hearsay.report.log_diff import log_lines, log_rows
+from hearsay.report.log_diff import log_diff_lines, log_diff_rows
 from hearsay.report.page import render
 from hearsay.report.text import explanation_lines, failure_lines
 from tests.checker.raft.scripts import cluster, found, healthy, judge
@@ -14,7 +14,7 @@ from tests.hearsay.report.synthetic import report_of
 
 def _marked(anomaly: Anomaly) -> tuple[str, str, str]:
     assert anomaly.logs is not None
-    (row,) = (row for row in log_rows(anomaly.logs) if row.is_marked)
+    (row,) = (row for row in log_diff_rows(anomaly.logs) if row.is_marked)
     return row.index, str(row.left), str(row.right)
 
 
@@ -25,7 +25,7 @@ def test_logs_that_do_not_match_are_shown_where_they_part_and_where_they_meet_ag
             node.append(term, 7)
     anomaly = found(judge(n0, n1, n2), "log matching")
     assert anomaly.logs is not None
-    table = log_lines(anomaly.logs)
+    table = log_diff_lines(anomaly.logs)
     assert table == [
         "index  n0        | n1",
         "    1  term 1  7 | term 1  7  same",
@@ -69,7 +69,7 @@ def test_different_applied_entries_are_shown_side_by_side() -> None:
 
 
 def test_digests_that_begin_alike_still_look_different() -> None:
-    one, other = (LogExcerpt("n", (ShownEntry(1, 1, f"set counter to {n}"),)) for n in (4, 5))
-    assert _marked(Anomaly("", "", logs=TwoLogs(one, other, 1))) == (
+    one, other = (LogExcerpt("n", (ExcerptEntry(1, 1, f"set counter to {n}"),)) for n in (4, 5))
+    assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
         *("1", "term 1  … to 4", "term 1  … to 5"),
     )

@@ -14,7 +14,7 @@ from hearsay.report.measurements import (
     FAILED,
     INDETERMINATE,
     OK,
-    bucket_width,
+    bucket_width_ns,
     effect_of,
     series_by_function,
     series_of,
@@ -54,14 +54,14 @@ def test_summary_of_nothing_is_one_row_of_zeros() -> None:
 
 @pytest.mark.parametrize("span", [1, 999, 10**6, 388_000_000, 30 * SECOND, 3600 * SECOND])
 def test_bucket_width_suits_short_and_long_runs(span: int) -> None:
-    width = bucket_width(span, 100_000)
+    width = bucket_width_ns(span, 100_000)
     assert str(width).strip("0") in {"1", "2", "5"}
     assert -(-span // width) <= BUCKETS_MAX
     assert width == 1 or span // width >= BUCKETS_MAX // 3
 
 
 def test_few_operations_get_few_buckets() -> None:
-    assert 30 * SECOND // bucket_width(30 * SECOND, 20) <= 10
+    assert 30 * SECOND // bucket_width_ns(30 * SECOND, 20) <= 10
 
 
 def test_rates_add_up_to_the_number_of_operations() -> None:
@@ -110,7 +110,7 @@ def test_effect_counts_calls_that_overlap_the_fault() -> None:
         op(5, 170, 180, Failed("no")),
         op(6, 300, 310),
     ).columns()
-    effect = effect_of(fault, columns, span_ns=400)
+    effect = effect_of(fault, columns, run_end_ns=400)
     assert (effect.ok, effect.failed, effect.indeterminate) == (2, 1, 1)
     assert effect.slowest_ns == 250
     assert effect.ok_per_second == pytest.approx(1 / 100e-9)

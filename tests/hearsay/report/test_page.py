@@ -16,7 +16,7 @@ import pytest
 from hearsay.base.errors import ReportError
 from hearsay.base.names import Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.life import Boot, ClusterLife, End, Leadership, Point
+from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
@@ -24,7 +24,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 from hearsay.report.data import ReportData
 from hearsay.report.page import ANOMALIES_MAX, anomaly_views, headline, render
-from hearsay.report.payload import run_span
+from hearsay.report.payload import run_span_ns
 from tests.checker.verdicts import valid
 from tests.hearsay.report.hostile import hostile_report
 from tests.hearsay.report.synthetic import (
@@ -283,10 +283,10 @@ def test_a_page_that_cannot_be_made_raises_report_error_and_names_the_run() -> N
 
 
 def test_lives_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> None:
-    cluster = ClusterLife(
+    cluster = ClusterTimeline(
         leaderships=(),
         boots=(Boot(node="n0", at=-7, incarnation=1, term=0),),
-        ends=(End(node="n0", at=1_000_000, reason="shut down"),),
+        ends=(ProcessExit(node="n0", at=1_000_000, reason="shut down"),),
         roles={"n0": (Point(-7, "follower"), Point(500_000_000_000, "leader"))},
         terms={"n0": (Point(3, 1),), "n1": ()},
         commit_points={"n0": (Point(10, 1), Point(20, 2))},
@@ -314,10 +314,10 @@ def test_lives_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> Non
 
 def test_only_the_leaders_on_the_timeline_are_counted() -> None:
     report = valid_report()
-    begin, end = run_span(report)
+    begin, end = run_span_ns(report)
     periods = ((begin - 9, begin - 5), (begin - 4, FOREVER), (begin + 1, end), (end + 1, end + 2))
     leaderships = tuple(
-        Leadership(node="n0", term=term, from_at=from_at, until_at=until_at)
+        Leadership(node="n0", term=term, since_ns=from_at, until_ns=until_at)
         for term, (from_at, until_at) in enumerate(periods)
     )
     page = render(replace(report, cluster=replace(report.cluster, leaderships=leaderships)))

@@ -11,26 +11,26 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos
-from hearsay.checker.raft.life import Boot, End
+from hearsay.checker.raft.life import Boot, ProcessExit
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.report import payload
 from hearsay.report.data import keys_in
 from hearsay.report.payload import (
     ROWS_MAX,
     UNKNOWN,
-    TextTable,
+    StringTable,
     clients_of,
     cluster_payload,
     evidence_of,
     faults_payload,
     ops_payload,
-    run_span,
+    run_span_ns,
     sample_of,
     to_script_json,
 )
@@ -59,7 +59,7 @@ def test_script_json_parses_back_and_cannot_leave_its_element() -> None:
 def test_plots_begin_before_a_violation_that_came_before_the_first_call() -> None:
     history = parse_history("0: write x 1 [3000000000, 3000000009]")
     early = replace(two_leaders(), at=2_000_000_000)
-    began, _ = run_span(report_of(history, {"raft": Invalid((early,))}))
+    began, _ = run_span_ns(report_of(history, {"raft": Invalid((early,))}))
     assert began == 1_900_000_000
 
 
@@ -67,7 +67,7 @@ def test_a_small_history_is_drawn_whole() -> None:
     history = synthetic_history()
     sample = sample_of(history, history.columns(), frozenset())
     assert sample.ops == history.ops
-    assert sample.remark is None
+    assert sample.note is None
 
 
 def test_a_large_history_is_thinned_and_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -80,8 +80,8 @@ def test_a_large_history_is_thinned_and_says_so(monkeypatch: pytest.MonkeyPatch)
     odd = set(np.flatnonzero(columns.outcome != 0).tolist())
     assert 400 < len(kept) <= 500
     assert evidence | odd <= kept
-    assert sample.remark is not None
-    assert f"Shows {len(kept):,} of 3,000 operations" in sample.remark
+    assert sample.note is not None
+    assert f"Shows {len(kept):,} of 3,000 operations" in sample.note
 
 
 def test_mostly_unacknowledged_history_is_thinned_as_well(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -175,20 +175,20 @@ def test_a_killed_node_is_down_since_the_fault_and_one_that_stopped_since_it_sai
             Boot(node="n1", at=50, incarnation=2, term=0),
         ),
         ends=(
-            End(node="n0", at=10, reason=""),
-            End(node="n1", at=12, reason="shut down"),
-            End(node="n0", at=60, reason=""),
+            ProcessExit(node="n0", at=10, reason=""),
+            ProcessExit(node="n1", at=12, reason="shut down"),
+            ProcessExit(node="n0", at=60, reason=""),
         ),
         terms={"n0": (), "n1": ()},
     )
     faults = [fault(5, ("n0",)), fault(30, ("n0", "n1")), fault(40, ("n9",))]
-    nodes = cluster_payload(cluster, faults, TextTable(), 100)["nodes"]
+    nodes = cluster_payload(cluster, faults, StringTable(), 100)["nodes"]
     assert isinstance(nodes, list)
     assert [node["down"] for node in nodes] == [
         [[30, 50, ""], [60, 100, ""]],
         [[12, 50, "shut down"]],
     ]
-    nodes = cluster_payload(cluster, [*faults, fault(70, ("n1",))], TextTable(), 100)["nodes"]
+    nodes = cluster_payload(cluster, [*faults, fault(70, ("n1",))], StringTable(), 100)["nodes"]
     assert isinstance(nodes, list)
     assert nodes[1]["down"][1:] == [[70, 100, ""]], "killed, and never started again"
 
@@ -212,7 +212,7 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
         fault("kill", ""),
         fault("somebody's own", ""),
     ]
-    rows = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
+    rows = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end_ns=100)]
     assert rows == [
         ("a node loses all its data", "disk"),
         ("n0 does not hear n1, n2", "cut"),
@@ -234,12 +234,12 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
 )
 def test_degraded_links_are_told_from_cut_ones(kind: str, detail: str, degrades: str) -> None:
     began = FaultBegan(time=Nanos(1), fault=0, kind=kind, nodes=("n0",), detail=detail)
-    (shown,) = faults_payload(pair([began]).faults, end=9)
+    (shown,) = faults_payload(pair_events([began]).faults, end_ns=9)
     assert shown["degrades"] == degrades
 
 
 def test_a_fault_has_the_number_by_which_the_terminal_names_it() -> None:
     began = FaultBegan(time=Nanos(1), fault=3, kind="kill", nodes=("n0",), detail="")
-    (fault,) = pair([began]).faults
-    shown = payload.faults_payload([fault, replace(fault, number=None)], end=9)
+    (fault,) = pair_events([began]).faults
+    shown = payload.faults_payload([fault, replace(fault, number=None)], end_ns=9)
     assert [each["number"] for each in shown] == [3, 2]

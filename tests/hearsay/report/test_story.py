@@ -16,8 +16,8 @@ from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, TermAdopted
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
-from hearsay.report.data import Story
-from hearsay.report.story import abridged, story_of
+from hearsay.report.data import Narrative
+from hearsay.report.story import abridged, narrative_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from tests.hearsay.runs.test_index import stored
@@ -44,18 +44,22 @@ def told(
     anomaly: Anomaly = LOST,
     history: History = HISTORY,
     trace: Sequence[NodeEvent] = (),
-) -> Story:
-    story = story_of(anomaly, run, history, (), {"n1": trace})
-    assert story is not None
-    return story
+) -> Narrative:
+    narrative = narrative_of(anomaly, run, history, (), {"n1": trace})
+    assert narrative is not None
+    return narrative
 
 
 def test_it_has_what_may_have_changed_the_key_between_the_ends_of_the_proof(
     run: RunDirectory,
 ) -> None:
-    story = told(run)
-    assert story.title == "What happened on s from 1.000 s to 5.100 s"
-    assert [(line.op, line.is_proof) for line in story.lines] == [(1, True), (4, False), (5, True)]
+    narrative = told(run)
+    assert narrative.title == "What happened on s from 1.000 s to 5.100 s"
+    assert [(line.op, line.is_proof) for line in narrative.lines] == [
+        (1, True),
+        (4, False),
+        (5, True),
+    ]
 
 
 def test_it_has_restarts_and_log_lines_in_which_proxies_have_names(run: RunDirectory) -> None:
@@ -82,7 +86,7 @@ def test_it_has_the_messages_that_name_a_lost_element(run: RunDirectory) -> None
     with MessageWriter(run.messages) as record:
         for target, body in (("n1", b"[7]"), ("n2", b"[7]"), ("n1", b"[17]"), ("c1", b"[7]")):
             record.write(
-                departed=2 * SECOND, arrived=None, source="n0", target=target, kind="", body=body
+                sent_ns=2 * SECOND, arrived_ns=None, source="n0", target=target, kind="", body=body
             )
     assert [(it.text, it.is_proof) for it in told(run).lines if it.source == "messages"] == [
         ("n0 to n1, lost: [7]", True),
@@ -100,7 +104,7 @@ def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirect
 
 def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -> None:
     history = parse_history("\n".join(f"0: write x {n} [{n} s, {n}.5 s]" for n in range(1, 500)))
-    story = told(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
-    lines = abridged(story).lines
-    assert (len(story.lines), len(lines)) == (499, 17)
+    narrative = told(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
+    lines = abridged(narrative).lines
+    assert (len(narrative.lines), len(lines)) == (499, 17)
     assert [line.op for line in lines if line.is_proof] == [0, 250, 498]

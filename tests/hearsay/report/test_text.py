@@ -11,9 +11,14 @@ from hearsay.base.names import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
-from hearsay.histories.cluster.event import Note, Opened
+from hearsay.histories.cluster.event import JournalHeader, Note
 from hearsay.histories.notation_parser import parse_history
-from hearsay.report.text import explanation_lines, failure_lines, fault_lines, verdict_lines
+from hearsay.report.text import (
+    explanation_lines,
+    failure_lines,
+    ineffective_fault_lines,
+    verdict_lines,
+)
 from tests.checker.verdicts import valid
 
 HISTORY = parse_history("\n".join(f"0: write x {n} [{2 * n}, {2 * n + 1}]" for n in range(40)))
@@ -79,15 +84,15 @@ def test_a_screen_has_the_line_that_names_the_error(
 
 def test_faults_without_effect_are_named_and_the_others_counted() -> None:
     missed = (Note(time=Nanos(0), text="was left out", fault=number) for number in range(12))
-    first, *_, last = fault_lines([Opened(faults=("kill n0",) * 20), *missed])
+    first, *_, last = ineffective_fault_lines([JournalHeader(faults=("kill n0",) * 20), *missed])
     assert first == "  fault 0 (kill n0) was left out"
     assert last == "  ... and 2 more faults had no effect"
 
 
 def test_a_valid_verdict_tells_what_each_checker_has_judged() -> None:
-    judged = {"reads": valid("3 reads"), "raft": valid("9 events")}
-    assert list(explanation_lines(judged, HISTORY)) == ["  reads: 3 reads", "  raft: 9 events"]
-    assert not list(verdict_lines(judged, HISTORY))
+    result = {"reads": valid("3 reads"), "raft": valid("9 events")}
+    assert list(explanation_lines(result, HISTORY)) == ["  reads: 3 reads", "  raft: 9 events"]
+    assert not list(verdict_lines(result, HISTORY))
 
 
 def test_an_anomaly_is_named_explained_and_proven() -> None:
@@ -133,12 +138,12 @@ def test_no_number_is_cut_in_two() -> None:
 
 def test_unchecked_invariants_are_named_below_a_valid_verdict() -> None:
     scope = InvariantScope(checked=("a",), unchecked={"b": "logs", "c": "logs"})
-    judged = {"reads": valid(), "raft": replace(valid(), scope=scope)}
-    assert list(verdict_lines(judged, HISTORY)) == [
+    result = {"reads": valid(), "raft": replace(valid(), scope=scope)}
+    assert list(verdict_lines(result, HISTORY)) == [
         "  Invariants held: a.",
         "  Invariants not exercised: b and c.",
     ]
-    assert "  not exercised: b, c (needs logs)" in explanation_lines(judged, HISTORY)
+    assert "  not exercised: b, c (needs logs)" in explanation_lines(result, HISTORY)
 
 
 def test_a_valid_verdict_names_the_best_known_invariants_in_one_line() -> None:

@@ -13,8 +13,8 @@ from hearsay.report.wording import (
     TEXT_MAX,
     describe_answer,
     describe_call,
+    printable,
     shorten,
-    visible,
 )
 from tests.hearsay.report.hostile import NASTY
 
@@ -29,8 +29,8 @@ def test_operations_read_as_in_a_history_file_but_none_is_endless() -> None:
 
 @pytest.mark.parametrize("text", NASTY)
 def test_shown_text_is_always_printable_utf8(text: str) -> None:
-    assert visible(text).isprintable()
-    visible(text).encode("utf-8")
+    assert printable(text).isprintable()
+    printable(text).encode("utf-8")
 
 
 def test_long_text_is_cut_and_says_how_long_it_was() -> None:

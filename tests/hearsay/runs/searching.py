@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
-from hearsay.runs.index import EVERYTHING, RunFilter, RunIndex, RunSummary
+from hearsay.runs.index import ALL_RUNS, RunFilter, RunIndex, RunSummary
 
 
-def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
+def search_runs(root: Path, which: RunFilter = ALL_RUNS, *, limit: int = -1) -> list[RunSummary]:
     """Update the index of the store at ``root``, and return the matching runs, newest first."""
     with closing(RunIndex(root)) as index:
         index.refresh()

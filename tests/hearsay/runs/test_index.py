@@ -109,8 +109,8 @@ def test_runs_come_newest_first_in_pages(store: Path) -> None:
         assert [run.seed for run in index.search(limit=2)] == [4, 3]
         assert [run.seed for run in index.search(limit=2, offset=2)] == [2, 1]
         assert index.count(RunFilter(workload="set")) == 2
-        assert index.values("workload") == ("register", "set")
-        assert index.values("bug") == ("stale-read",)
+        assert index.distinct("workload") == ("register", "set")
+        assert index.distinct("bug") == ("stale-read",)
 
 
 def test_a_row_says_what_the_files_say(store: Path) -> None:

@@ -11,7 +11,7 @@ import typer
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
-from hearsay.runs.limits import SEEDS_MAX, check_number, seeds_of
+from hearsay.runs.limits import SEEDS_MAX, check_number, parse_seeds
 from hearsay.runs.option_types import AllowedRange
 
 WHOLE: tuple[Any, ...] = (int, int | None)
@@ -34,9 +34,9 @@ def numeric_options(group: Any, *path: str) -> Iterator[list[str]]:
 
 def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() -> None:
     commands = typer.main.get_command(app)
-    asked = list(numeric_options(commands))
-    assert len(asked) > 30
-    for words in asked:
+    requested = list(numeric_options(commands))
+    assert len(requested) > 30
+    for words in requested:
         with pytest.raises(BadInput, match=f"^{words[-2]}: '?{words[-1]}'? is "):
             commands.main(words, standalone_mode=False)
 
@@ -54,7 +54,7 @@ def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() 
     ],
 )
 def test_a_limit_says_what_is_wrong(value: float, problem: str | None) -> None:
-    assert AllowedRange(0, 100, " s", above=True).problem(value) == problem
+    assert AllowedRange(0, 100, " s", exclusive_min=True).problem(value) == problem
 
 
 def test_a_number_without_a_limit_of_its_own_has_64_bits() -> None:
@@ -64,9 +64,9 @@ def test_a_number_without_a_limit_of_its_own_has_64_bits() -> None:
 
 
 def test_seeds_are_a_range_that_can_be_gone_through() -> None:
-    assert seeds_of("3..5") == range(3, 6)
-    assert seeds_of("7") == range(7, 8)
-    assert len(seeds_of(f"1..{SEEDS_MAX}")) == SEEDS_MAX
+    assert parse_seeds("3..5") == range(3, 6)
+    assert parse_seeds("7") == range(7, 8)
+    assert len(parse_seeds(f"1..{SEEDS_MAX}")) == SEEDS_MAX
     for text in (f"0..{SEEDS_MAX}", f"0..{10**40}"):
         with pytest.raises(BadInput, match="holds more than 100,000,000 seeds"):
-            seeds_of(text)
+            parse_seeds(text)

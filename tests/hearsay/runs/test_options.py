@@ -16,11 +16,11 @@ from hearsay.lab.cluster.system import GossipRaft
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.runs.option_types import SECONDS
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
-from hearsay.runs.parsing import read_options
-from hearsay.runs.workload_file import clients_of, workload_of
+from hearsay.runs.parsing import parse_options
+from hearsay.runs.workload_file import client_options_of, workload_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
-from hearsay.workloads.peers import PEERS
+from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 EVERY = RunOptions(
     workload="append",
@@ -55,7 +55,7 @@ def test_the_replay_command_says_every_choice() -> None:
     # Parsed as the command line parses it, the command gives the same options again.
     typed = get_command(app).commands["run"].make_context("run", shlex.split(EVERY.command())[2:])  # type: ignore[attr-defined]
     again = {name: value for name, value in typed.params.items() if name in TYPED}
-    assert RunOptions(**read_options(again)) == EVERY
+    assert RunOptions(**parse_options(again)) == EVERY
     forgotten = [one.field for one in OPTIONS.values() if getattr(EVERY, one.field) == one.default]
     assert not forgotten, "give these options another value than their default in EVERY"
 
@@ -70,7 +70,7 @@ def test_commands_and_campaigns_take_the_same_options() -> None:
 
 def test_a_new_option_is_parsed_as_it_declares() -> None:
     calm = RunOption(help="", name="calm", parser=SECONDS)
-    assert (calm.typed_as, calm.parse("4s", {})) == (float | str, 4)
+    assert (calm.input_type, calm.parse("4s", {})) == (float | str, 4)
     with pytest.raises(BadInput, match="--calm"):
         calm.parse("soon", {})
 
@@ -83,7 +83,7 @@ class Bursting(GossipRaft):
 def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: str) -> None:
     typed = tomllib.loads(f"option = {value}\nset = {value}")
     expected = {"workload_options": {"burst": 2}, "settings": {"burst": "2"}}
-    assert read_options(typed) == expected
+    assert parse_options(typed) == expected
     system = f"{__name__}:Bursting"
     matrix = msgspec.convert({"world": "live", "seeds": "1", "system": system, **typed}, Matrix)
     expected["workload_options"] = {"deletes-percent": 20, "burst": 2}  # The system's default.
@@ -93,7 +93,7 @@ def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: s
 @pytest.mark.parametrize("value", [2, [2]])
 def test_name_and_value_in_another_form_are_refused(value: object) -> None:
     with pytest.raises(BadInput, match=r"--option: .* is not of the form NAME=VALUE"):
-        read_options({"option": value})
+        parse_options({"option": value})
 
 
 @pytest.mark.parametrize("reads", ["lease", "local"])
@@ -121,19 +121,21 @@ def test_options_reach_the_workload_and_its_clients() -> None:
         seed=1, workload="list", workload_options={"reads-percent": 90, "clients": "roaming"}
     )
     assert getattr(workload_of(options), "reads_percent") == 90  # noqa: B009
-    assert clients_of(options).clients is Contact.ROAMING
+    assert client_options_of(options).clients is Contact.ROAMING
 
 
-@pytest.mark.parametrize("name", PEERS)
+@pytest.mark.parametrize("name", WORKLOAD_ALIASES)
 def test_a_workload_may_have_the_name_that_another_tool_gives_it(name: str) -> None:
-    options = RunOptions(seed=1, **read_options({"workload": name}))
+    options = RunOptions(seed=1, **parse_options({"workload": name}))
     resolve(options)
     assert options.workload in WORKLOADS
-    assert RunOptions(seed=1, **read_options({"workload": options.workload})).workload_options == {}
+    assert (
+        RunOptions(seed=1, **parse_options({"workload": options.workload})).workload_options == {}
+    )
 
 
 def test_options_that_are_given_come_before_those_of_another_tool() -> None:
-    given = read_options({"workload": "pn-counter", "options": ["reads-percent=40"]})
+    given = parse_options({"workload": "pn-counter", "options": ["reads-percent=40"]})
     assert given["workload"] == "counter"
     assert given["workload_options"]["reads-percent"] == 40
     assert given["workload_options"]["decrements-percent"] == 50

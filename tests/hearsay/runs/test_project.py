@@ -15,7 +15,7 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.library.shrink import portable_test
-from hearsay.runs.project import in_project
+from hearsay.runs.project import resolve_in_project
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import TrialCounts
 from tests.commands import hearsay, hearsay_here
@@ -112,7 +112,7 @@ def test_paths_follow_the_checkout(
     if not has_git:
         (home / ".git").rmdir()
     monkeypatch.chdir(folder)
-    options = in_project(latest(home), repeats=True).read_record().options
+    options = resolve_in_project(latest(home), for_rerun=True).read_record().options
     assert options.system == f"{home}/harness/moving.py:system"
     assert options.settings == {"program": f"{home}/server"}
 
@@ -197,6 +197,6 @@ def test_code_above_a_nested_store_is_loaded_only_if_git_tracks_it(home: Path) -
     run = latest(home / "harness")
     subprocess.run(["git", "init", "-q"], check=True)
     with pytest.raises(BadInput, match="may have come with the run"):
-        in_project(run)
+        resolve_in_project(run)
     subprocess.run(["git", "add", "harness/moving.py"], check=True)
-    assert in_project(run).is_trusted
+    assert resolve_in_project(run).is_trusted

@@ -63,8 +63,8 @@ def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
 
 
 def test_only_as_many_go_as_are_too_large(store: Path) -> None:
-    assert prune(store, RunFilter(), keep=0, size_max=100 * MIB) == []
-    deleted = prune(store, RunFilter(), keep=0, size_max=6 * MIB)
+    assert prune(store, RunFilter(), keep=0, max_bytes=100 * MIB) == []
+    deleted = prune(store, RunFilter(), keep=0, max_bytes=6 * MIB)
     assert [run.seed for run in deleted] == [1, 5]
 
 

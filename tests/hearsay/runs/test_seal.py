@@ -11,7 +11,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.hearsay.stored import store_run
@@ -21,7 +21,7 @@ GIVEN = {"workload": "register", "faults": (), "time_s": 5.0, "nodes": 3}
 
 @pytest.fixture(scope="module")
 def whole(tmp_path_factory: pytest.TempPathFactory) -> RunDirectory:
-    simulated = simulate(draw_plan(3, GIVEN))
+    simulated = simulate(sample_plan(3, GIVEN))
     return store_run(tmp_path_factory.mktemp("runs"), simulated)
 
 

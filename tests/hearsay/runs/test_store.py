@@ -11,7 +11,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
-from hearsay.runs.store import FREE_MIN, RunDirectory, RunStore
+from hearsay.runs.store import FREE_BYTES_MIN, RunDirectory, RunStore
 from hearsay.runs.verdict_file import read_verdicts, write_verdicts
 from tests.checker.verdicts import valid
 
@@ -77,10 +77,10 @@ def test_a_full_disk_is_noticed_before_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     usage = shutil.disk_usage(tmp_path)
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_MIN - 1))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_BYTES_MIN - 1))
     with pytest.raises(EnvironmentFailure, match=r"no space left .* 'hearsay runs --prune'"):
         RunStore(tmp_path).create(record())
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_MIN))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_BYTES_MIN))
     RunStore(tmp_path).create(record())
 
 
@@ -161,9 +161,9 @@ def test_links_lead_to_the_newest_run_that_is_left(tmp_path: Path) -> None:
     for run, verdict in zip(runs, verdicts, strict=True):
         write_verdicts(run.verdict, {"a": verdict})
         store.record_verdict(run, verdict)
-    store.forget(runs[3])
+    store.delete(runs[3])
     assert store.find("latest") == runs[2]
     assert store.find("latest-failed") == runs[1]
     for run in runs[:3]:
-        store.forget(run)
+        store.delete(run)
     assert list(tmp_path.glob("latest*")) == []

@@ -9,9 +9,9 @@ from pkgutil import resolve_name
 
 import pytest
 
-from hearsay.cli.waiting import EXPLAINING
+from hearsay.cli.waiting import EXPLAINING_MESSAGE
 from hearsay.lab.cluster.requests import consistencies_of
-from hearsay.runs.parsing import READS
+from hearsay.runs.parsing import READ_MODES
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from tests.processes import ROOT, TIMEOUT_S
@@ -60,7 +60,10 @@ def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> Non
     journal = tmp_path / "runs" / "latest" / "journal.jsonl"
     for command, code in (run, 1), (("check", journal), 1), (("log", "latest"), 0):
         done = refusing(*command, cwd=tmp_path)
-        assert (done.returncode, done.stderr.replace(EXPLAINING, "").strip()) == (code, ""), done
+        assert (done.returncode, done.stderr.replace(EXPLAINING_MESSAGE, "").strip()) == (
+            code,
+            "",
+        ), done
 
 
 @pytest.mark.deep
@@ -89,4 +92,4 @@ def test_table_names_every_bundled_system_and_only_what_exists() -> None:
 
 
 def test_reads_that_can_be_asked_for_are_those_of_the_built_in_cluster() -> None:
-    assert {it for reads in READS for it in consistencies_of(reads)} == set(Consistency)
+    assert {it for reads in READ_MODES for it in consistencies_of(reads)} == set(Consistency)

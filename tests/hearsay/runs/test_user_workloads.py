@@ -24,12 +24,12 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.op import ProcessId
-from hearsay.judging.judge import judge, judge_all
+from hearsay.judging.judge import run_checker, run_checks
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_system
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.catalogue import all_checkers, settings, workload
@@ -92,7 +92,7 @@ def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 def options_of(**typed: object) -> RunOptions:
-    return RunOptions(seed=1, **read_options(with_defaults({"system": "tickets.py", **typed})))
+    return RunOptions(seed=1, **parse_options(with_defaults({"system": "tickets.py", **typed})))
 
 
 def run(*arguments: str) -> tuple[int, str]:
@@ -136,7 +136,7 @@ def test_unlisted_name_is_refused_with_the_list() -> None:
 
 
 def test_workload_in_a_file_is_repeated_by_its_place(file: Path) -> None:
-    options = live_options(1, read_options({"workload": "tickets.py:Tickets"}))
+    options = live_options(1, parse_options({"workload": "tickets.py:Tickets"}))
     assert f"--workload {file}:Tickets " in options.command()
 
 
@@ -156,29 +156,29 @@ def test_workload_in_a_file_is_repeated_by_its_place(file: Path) -> None:
 def test_incomplete_workload_is_refused(file: Path, change: str, said: str) -> None:
     file.write_text(f"{SOURCE}\nclass Wrong(Tickets):\n    {change}\n")
     with pytest.raises(UserCodeFailed, match=said):
-        read_options({"workload": "tickets.py:Wrong"})
+        parse_options({"workload": "tickets.py:Wrong"})
 
 
 def test_run_is_judged_again_by_the_file_that_it_names(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    code, said = run("--set", "answer=Ok(10)")
-    assert (code, "large-ticket" in said) == (1, True)
+    code, message = run("--set", "answer=Ok(10)")
+    assert (code, "large-ticket" in message) == (1, True)
     latest = (file.parent / "runs" / "latest").resolve()
     assert "the ticket is too large" in (latest / "report.html").read_text()
     monkeypatch.chdir("/")
-    code, said = command("check", latest)
-    assert (code, "may have come with the run" in said) == (2, True)
+    code, message = command("check", latest)
+    assert (code, "may have come with the run" in message) == (2, True)
     monkeypatch.chdir(file.parent)
-    code, said = command("check", latest)
-    assert (code, "large-ticket" in said) == (1, True)
+    code, message = command("check", latest)
+    assert (code, "large-ticket" in message) == (1, True)
     journal = latest / "journal.jsonl"
     assert command("check", journal, "--workload", f"{file}:Tickets")[0] == 1
-    code, said = command("check", journal)
-    assert (code, "never makes Hearsay run code" in said) == (2, True)
+    code, message = command("check", journal)
+    assert (code, "never makes Hearsay run code" in message) == (2, True)
     file.unlink()
-    code, said = command("check", latest)
-    assert (code, "tickets.py was not found" in said) == (2, True)
+    code, message = command("check", latest)
+    assert (code, "tickets.py was not found" in message) == (2, True)
     assert "draw" in command("log", latest, "--only", "operations")[1]
     assert "large-ticket" in command("explain", latest)[1]
 
@@ -192,9 +192,9 @@ def test_run_is_replayed_from_another_directory(
 
 
 def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> None:
-    code, said = run("--option", "breaks=yes")
+    code, message = run("--option", "breaks=yes")
     assert code == 2
-    assert re.search(r"AssertionError.*tickets\.py:\d+, in calls", said)
+    assert re.search(r"AssertionError.*tickets\.py:\d+, in calls", message)
     (journal,) = file.parent.glob("runs/queue/2*/journal.jsonl")
     assert journal.read_text().count('"completed"') == 3
     assert not journal.with_name("verdict.json").exists()
@@ -202,17 +202,17 @@ def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> N
 
 @pytest.mark.usefixtures("file")
 def test_log_read_without_its_count_ends_the_run() -> None:
-    code, said = run("--workload", "log", "--set", "answer=Ok([])")
+    code, message = run("--workload", "log", "--set", "answer=Ok([])")
     assert code == 2
-    assert "Ok(()) is not a valid answer to Read(key='log')" in said
-    assert "must be Ok([dropped, entry, entry, ...])" in said
+    assert "Ok(()) is not a valid answer to Read(key='log')" in message
+    assert "must be Ok([dropped, entry, entry, ...])" in message
 
 
 @pytest.mark.usefixtures("file")
 def test_answer_in_a_tuple_ends_the_run_with_its_spelling() -> None:
-    code, said = run("--set", "answer=Ok((1,))")
+    code, message = run("--set", "answer=Ok((1,))")
     assert code == 2
-    assert "one argument for each answered step: write Ok(1);" in said
+    assert "one argument for each answered step: write Ok(1);" in message
 
 
 @pytest.mark.usefixtures("file")
@@ -277,7 +277,7 @@ def one_read(answer: int | None) -> History:
 
 
 def verdict_of(checker: Any, answer: int | None = 1) -> Verdict:
-    return judge(all_checkers(own(checkers=(checker,)))[0], one_read(answer), Budget())
+    return run_checker(all_checkers(own(checkers=(checker,)))[0], one_read(answer), Budget())
 
 
 def test_quiet_checker_is_valid_only_if_something_was_observed() -> None:
@@ -300,8 +300,8 @@ def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
         return [Anomaly("wrong", "it is wrong", ops=history.ops)] if finds else []
 
     checkers: Any = {"search": Search(), "rule": functions.FunctionChecker("rule", rule)}
-    budget = Budget(explaining=lambda: lambda: True)
-    verdicts = judge_all(checkers, one_read(1), budget)
+    budget = Budget(on_violation=lambda: lambda: True)
+    verdicts = run_checks(checkers, one_read(1), budget)
     assert (list(verdicts), is_late) == (["search", "rule"], [finds])
 
 
@@ -326,7 +326,7 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
 def test_mistake_in_a_checker_is_no_verdict(
     checker: Any, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(functions, "PATIENCE_S", 0.2)
+    monkeypatch.setattr(functions, "TIMEOUT_S", 0.2)
     with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
         verdict_of(checker)
 

@@ -6,19 +6,19 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.base.names import Nanos as JournalTime
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.schedule import Timed
-from hearsay.shrinking.candidate import Candidate, Symptom
+from hearsay.nemesis.schedule import TimedFault
+from hearsay.shrinking.candidate import Candidate, ViolationTiming
 
 
-def step(at: float, lasts: float, fault: Fault) -> Timed:
-    return Timed(at_ns=ns(at), duration_ns=ns(lasts), fault=fault)
+def step(at: float, lasts: float, fault: Fault) -> TimedFault:
+    return TimedFault(at_ns=ns(at), duration_ns=ns(lasts), fault=fault)
 
 
 def ns(seconds: float) -> Nanos:
     return Nanos(round(seconds * SECOND))
 
 
-def symptom(candidate: Candidate, seen_ns: int, node: str = "n1") -> Symptom:
+def symptom(candidate: Candidate, seen_ns: int, node: str = "n1") -> ViolationTiming:
     """Return the symptom of a run in which every fault began in time, and hit ``node``."""
     began = {
         number: FaultBegan(
@@ -31,4 +31,4 @@ def symptom(candidate: Candidate, seen_ns: int, node: str = "n1") -> Symptom:
         )
         for number, one in enumerate(candidate.steps)
     }
-    return Symptom(since_ns=seen_ns, seen_ns=seen_ns, began=began)
+    return ViolationTiming(since_ns=seen_ns, seen_ns=seen_ns, began=began)

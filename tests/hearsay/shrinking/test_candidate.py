@@ -13,17 +13,17 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.damage import LoseDisk
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.damage import WipeDisk
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import Halves, Isolate, LossyLinks, OneWay
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import plan
-from hearsay.nemesis.schedule import Timed
-from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, There
+from hearsay.nemesis.schedule import TimedFault
+from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, TriggerNode
 from hearsay.nemesis.trigger import Restarts
-from hearsay.shrinking.candidate import Candidate, Move, moves
-from hearsay.shrinking.simplification import certain, simpler_faults
+from hearsay.shrinking.candidate import Candidate, Reduction, reductions
+from hearsay.shrinking.simplification import pin_targets, simpler_faults
 from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 
@@ -31,28 +31,28 @@ NODES = tuple(NodeId(f"n{number}") for number in range(5))
 N1 = Named((NODES[1],))
 
 
-def run_of(*steps: Timed, nodes: int = 3) -> Candidate:
+def run_of(*steps: TimedFault, nodes: int = 3) -> Candidate:
     return Candidate(steps=steps, time_ns=ns(60), clients=4, nodes=nodes)
 
 
 def test_gaps_are_closed_and_overlaps_kept() -> None:
     cut, kill = Isolate(Leader()), Kill(Leader())
     failed = run_of(step(20, 4, cut), step(21, 1, kill), step(50, 1, kill))
-    closed, in_place = moves(failed, symptom(failed, ns(25)))[Move("keep", (0, 1))][:2]
+    closed, in_place = reductions(failed, symptom(failed, ns(25)))[Reduction("keep", (0, 1))][:2]
     assert (closed.steps, closed.time_ns) == ((step(3, 4, cut), step(4, 1, kill)), ns(10))
     assert (in_place.steps, in_place.time_ns) == (failed.steps[:2], ns(27))
 
 
 def test_no_move_keeps_only_what_came_after_the_violation() -> None:
     failed = run_of(step(1, 1, Kill(Leader())), step(50, 1, Kill(Leader())))
-    kept = {move.numbers for move in moves(failed, symptom(failed, ns(5))) if move.name == "keep"}
+    kept = {move.args for move in reductions(failed, symptom(failed, ns(5))) if move.name == "keep"}
     assert kept == {(), (0,)}
 
 
 def test_a_trigger_is_tried_as_it_is_and_as_a_time() -> None:
-    waiting = replace(step(1, 1, Kill(There())), when=Restarts())
+    waiting = replace(step(1, 1, Kill(TriggerNode())), when=Restarts())
     failed = run_of(waiting)
-    forms = moves(failed, symptom(failed, ns(3)))[Move("keep", (0,))]
+    forms = reductions(failed, symptom(failed, ns(3)))[Reduction("keep", (0,))]
     assert forms[0].steps == (replace(waiting, when=Restarts(within_ns=ns(2))),)
     assert forms[-1].steps == (step(1, 1, Kill(N1)),)
 
@@ -62,32 +62,32 @@ def test_a_node_that_stood_in_for_the_leader_is_named(leader: str | None, target
     failed = run_of(step(1, 1, Kill(Leader())))
     seen = symptom(failed, ns(3))
     began = {0: replace(seen.began[0], leader=leader)}
-    forms = moves(failed, dataclasses.replace(seen, began=began))[Move("keep", (0,))]
+    forms = reductions(failed, dataclasses.replace(seen, began=began))[Reduction("keep", (0,))]
     assert forms[0].steps[0].fault == Kill(target)
 
 
 def test_a_one_way_cut_is_named_by_the_links_that_it_hit() -> None:
     failed = run_of(step(1, 1, OneWay(Leader(), All())))
     began = replace(symptom(failed, ns(3)).began[0], cuts=(("n1", "n0"), ("n1", "n2")))
-    (named,) = certain(failed.steps, {0: began})
+    (named,) = pin_targets(failed.steps, {0: began})
     assert named.fault == OneWay(N1, Named((NODES[0], NODES[2])))
 
 
 def test_a_fault_on_a_dropped_node_gets_another() -> None:
     failed = run_of(step(1, 1, Kill(Named((NODES[2], NODES[4])))), nodes=5)
-    (fewer,) = moves(failed, symptom(failed, ns(3)))[Move("nodes", (3,))]
+    (fewer,) = reductions(failed, symptom(failed, ns(3)))[Reduction("nodes", (3,))]
     assert fewer.steps[0].fault == Kill(Named((NODES[2], NODES[1])))
 
 
-@pytest.mark.parametrize(("fault", "may"), [(LoseDisk(AnyNode()), False), (LosePower(All()), True)])
+@pytest.mark.parametrize(("fault", "may"), [(WipeDisk(AnyNode()), False), (PowerLoss(All()), True)])
 def test_the_loss_of_a_minority_does_not_become_the_loss_of_all(fault: Fault, may: bool) -> None:
     failed = run_of(step(1, 1, fault))
-    assert (Move("nodes", (1,)) in moves(failed, symptom(failed, ns(3)))) is may
+    assert (Reduction("nodes", (1,)) in reductions(failed, symptom(failed, ns(3)))) is may
 
 
 @pytest.mark.parametrize("seed", deep_after(2, range(20)))
 def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: int) -> None:
-    catalogue = Catalogue(unseen={})
+    catalogue = Catalogue(unsupported_triggers={})
     kinds = tuple(catalogue.supported(NODES))
     planned = plan(
         random.Random(seed),
@@ -99,7 +99,7 @@ def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: in
         catalogue=catalogue,
     )
     failed = run_of(*planned.steps[:-1], nodes=5)
-    for forms in [(failed,), *list(moves(failed, symptom(failed, ns(59))).values())[:8]]:
+    for forms in [(failed,), *list(reductions(failed, symptom(failed, ns(59))).values())[:8]]:
         for form in forms:
             text = toml_schedule.write(form.schedule)
             assert toml_schedule.read(text, NODES, catalogue) == form.schedule, text
@@ -115,7 +115,7 @@ def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: in
 )
 def test_a_slow_link_never_becomes_a_cut(fault: Isolate | Halves | OneWay) -> None:
     failed = run_of(step(1, 1, fault), nodes=5)
-    forms = chain(*moves(failed, symptom(failed, ns(3))).values())
+    forms = chain(*reductions(failed, symptom(failed, ns(3))).values())
     assert {getattr(one.fault, "how", None) for form in forms for one in form.steps} == {fault.how}
 
 

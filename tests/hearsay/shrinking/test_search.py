@@ -10,13 +10,13 @@ from dataclasses import replace
 import pytest
 
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.damage import LoseDisk
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.damage import WipeDisk
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.target import AnyNode, Follower, Leader
 from hearsay.shrinking.candidate import Candidate
-from hearsay.shrinking.search import HOPELESS, MEASUREMENTS, LiveSearch, LiveTrial
+from hearsay.shrinking.search import MEASUREMENTS, REPRODUCE_TRIES_MAX, LiveSearch, LiveTrial
 from tests.hearsay.shrinking.runs import ns, step, symptom
 from tests.sampling import deep_after
 
@@ -89,9 +89,9 @@ def test_a_lucky_failure_does_not_become_the_result() -> None:
 def test_the_rate_comes_from_the_last_trials_alone() -> None:
     search, trials = searched(lambda one: KILL in faults_of(one))
     assert search.best is not None
-    last = [(one.candidate, one.measures) for one in trials[-MEASUREMENTS:]]
+    last = [(one.candidate, one.is_measurement) for one in trials[-MEASUREMENTS:]]
     assert last == [(search.best, True)] * MEASUREMENTS
-    assert search.tally(search.best, fresh=True).failures == MEASUREMENTS
+    assert search.counts_for(search.best, fresh=True).failures == MEASUREMENTS
 
 
 def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
@@ -102,7 +102,7 @@ def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
     assert faults_of(search.best) == [KILL]
 
 
-@pytest.mark.parametrize("harsh", [LosePower(Leader(), torn=True), LoseDisk(Leader())])
+@pytest.mark.parametrize("harsh", [PowerLoss(Leader(), torn=True), WipeDisk(Leader())])
 @pytest.mark.parametrize("kill_rate", [0.6, 0])
 def test_a_kill_replaces_a_harsher_fault_if_it_suffices(harsh: Fault, kill_rate: float) -> None:
     original = replace(ORIGINAL, steps=(step(2, 2, Pause(Follower())), step(5, 2, harsh)))
@@ -120,7 +120,7 @@ def test_a_kill_replaces_a_harsher_fault_if_it_suffices(harsh: Fault, kill_rate:
 def test_a_run_that_never_fails_again_has_no_result() -> None:
     search, trials = searched(lambda _: 0)
     assert search.best is None
-    assert sum(one.candidate == ORIGINAL for one in trials) == HOPELESS
+    assert sum(one.candidate == ORIGINAL for one in trials) == REPRODUCE_TRIES_MAX
 
 
 def test_impossible_candidates_are_not_tried() -> None:
@@ -133,7 +133,7 @@ def test_the_end_of_the_budget_goes_to_measuring() -> None:
     first = search.propose()
     assert first is not None
     search.record(first, symptom(first.candidate, ns(5)))
-    rest = list(iter(lambda: search.propose(is_late=True), None))
+    rest = list(iter(lambda: search.propose(measure_only=True), None))
     assert [one[1:3] for one in rest] == [(first.candidate, True)] * MEASUREMENTS
 
 

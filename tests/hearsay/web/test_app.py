@@ -20,7 +20,7 @@ from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
-from hearsay.web.app import pages
+from hearsay.web.app import create_app
 from hearsay.web.progress import ProgressReader
 from tests.checker.verdicts import valid
 from tests.hearsay.runs.test_index import judge, stored
@@ -95,7 +95,7 @@ def store(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def client(store: Path) -> Client:
-    return Client(pages(store))
+    return Client(create_app(store))
 
 
 def name_of(store: Path, seed: int) -> str:
@@ -127,7 +127,7 @@ def test_runs_that_failed_are_listed_first_and_can_be_filtered(client: Client, s
 def test_a_long_list_comes_in_pages(tmp_path: Path) -> None:
     for seed in range(60):
         stored(tmp_path, RunOptions(seed=seed), None)
-    client = Client(pages(tmp_path))
+    client = Client(create_app(tmp_path))
     first, second = client.get("/?verdict=not+judged"), client.get("/?page=2")
     assert first.text.count('name="run"') == 50
     assert second.text.count('name="run"') == 10
@@ -303,7 +303,7 @@ def test_any_event_may_be_the_first_of_a_second(store: Path) -> None:
     with journal_of(run) as journal:
         journal.write(FaultEnded(time=Nanos(SECOND + 1), fault=0, evidence=""))
         journal.write(Note(time=Nanos(2 * SECOND + 1), text="healing"))
-    assert ProgressReader(run).look().seconds == ((2, True), (0, True), (0, False))
+    assert ProgressReader(run).poll().seconds == ((2, True), (0, True), (0, False))
 
 
 def test_a_broken_run_is_shown_as_far_as_it_goes(client: Client, store: Path) -> None:
@@ -332,5 +332,5 @@ def test_campaigns_are_listed_and_their_pages_lead_to_their_runs(
 
 
 def test_a_store_without_runs_says_how_to_make_one(tmp_path: Path) -> None:
-    client = Client(pages(tmp_path), "localhost:1")
+    client = Client(create_app(tmp_path), "localhost:1")
     assert "hearsay run" in client.get("/").text

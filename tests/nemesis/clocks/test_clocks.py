@@ -18,7 +18,7 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
 from hearsay.nemesis.clocks import deadlines, leased_time
 from hearsay.nemesis.clocks.clocks import NodeClock
-from hearsay.nemesis.clocks.leased_time import vdso_obstacle
+from hearsay.nemesis.clocks.leased_time import vdso_unsupported_reason
 from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.supervisor import Supervisor
@@ -49,8 +49,8 @@ SHOWING = (sys.executable, "-S", "-c", PYTHON)
 
 @pytest.fixture(autouse=True)
 def _short_leases(monkeypatch: pytest.MonkeyPatch) -> None:
-    if why := vdso_obstacle():
-        pytest.skip(why)
+    if reason := vdso_unsupported_reason():
+        pytest.skip(reason)
     monkeypatch.setattr(leased_time, "LEASE_NS", 2 * MS)
 
 
@@ -181,7 +181,7 @@ async def test_many_threads_are_held_only_on_a_wrong_clock(
     clock: NodeClock, static: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(deadlines, "MANY_THREADS", 1)
-    monkeypatch.setattr(deadlines, "_Wait", waits := Mock(wraps=deadlines._Wait))
+    monkeypatch.setattr(deadlines, "_TimedWait", waits := Mock(wraps=deadlines._TimedWait))
     async with running(clock, [static]) as program:
         await program.shown("signal")
         assert not waits.called
@@ -263,11 +263,13 @@ async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: 
         await clock.impose(Drifting(1_000_000))
         while (await program.shown())[3] < monotonic_ns() / 1e9 + 0.02:
             pass
-        assert "ran at 2 times the true speed" in (await clock.lift(Drifting(1_000_000))).words
+        assert (
+            "ran at 2 times the true speed" in (await clock.lift(Drifting(1_000_000))).description
+        )
         before = monotonic_ns() / 1e9
         assert (await program.shown())[3] > before + 0.02
 
 
 def test_another_processor_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
-    assert "only on x86-64, not on aarch64" in str(vdso_obstacle())
+    assert "only on x86-64, not on aarch64" in str(vdso_unsupported_reason())

@@ -29,7 +29,7 @@ def test_only_bumps_and_drifts_outlast_their_condition(
     deviation = Deviation()
     deviation.impose(condition, 100)
     assert error(deviation, 200) == during
-    (imposed,) = deviation.imposed
+    (imposed,) = deviation.active
     deviation.lift(imposed, 300)
     deviation.lift(imposed, 400)
     assert error(deviation, 900) == after
@@ -40,7 +40,7 @@ def test_each_strobe_keeps_its_own_rhythm() -> None:
     deviation.impose(Strobing(Nanos(1), Nanos(10)), 0)
     deviation.impose(Strobing(Nanos(100), Nanos(25)), 0)
     settings = [deviation.at(now) for now in (0, 10, 20, 25, 30)]
-    assert [(one.wall_ns, one.until, len(one.causes)) for one in settings] == [
+    assert [(one.wall_ns, one.until_ns, len(one.causes)) for one in settings] == [
         *((101, 10, 2), (100, 20, 1), (101, 25, 2), (1, 30, 1), (0, 40, 0))
     ]
 

@@ -54,11 +54,11 @@ def test_stub_is_made_from_its_source(tmp_path: Path) -> None:
 @pytest.mark.parametrize("code", [BODY, JUMP, SHORT_JUMP])
 def test_each_function_jumps_to_its_entry_in_the_stub(prefix: bytes, code: bytes) -> None:
     stub, *jumps = plan_patch(image(prefix + code), ORIGINS)
-    assert 0x800 <= stub.at <= 0x1000 - len(stub.data)
+    assert 0x800 <= stub.offset <= 0x1000 - len(stub.data)
     assert len(jumps) == 3
     for number, (at, jump) in enumerate(jumps):
         assert at == CODE_AT + 16 * number + len(prefix)
-        assert at + 5 + struct.unpack("<xi", jump)[0] == stub.at + 16 * number
+        assert at + 5 + struct.unpack("<xi", jump)[0] == stub.offset + 16 * number
 
 
 @pytest.mark.parametrize(

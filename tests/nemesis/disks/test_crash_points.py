@@ -12,7 +12,7 @@ import pytest
 
 from hearsay.base.globs import matches
 from hearsay.base.wall_clock import pause
-from hearsay.nemesis.conditions import CALLS, Moment
+from hearsay.nemesis.conditions import SYSCALL_MOMENTS, CrashMoment
 from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.evidence import Evidence
@@ -34,7 +34,7 @@ def crashable(tmp_path: Path) -> Iterator[tuple[Supervised, CrashPoints]]:
 
     (directory := tmp_path / "n0").mkdir()
     (directory / "d").mkdir()
-    points = CrashPoints(directory, ["d/*.wal"], CALLS, kill)
+    points = CrashPoints(directory, ["d/*.wal"], SYSCALL_MOMENTS, kill)
     with supervised(directory, points) as program:
         yield program, points
 
@@ -46,29 +46,29 @@ def sizes_in(directory: Path) -> dict[str, int]:
 @pytest.mark.parametrize(
     ("moment", "count", "glob", "said", "sizes"),
     [
-        (Moment.BEFORE_WRITE, 2, "*.tmp", "before write of d/2.tmp", {"1.wal": 1, "2.tmp": 0}),
-        (Moment.AFTER_WRITE, 1, "d/2.*", "after write of d/2.tmp", {"1.wal": 1, "2.tmp": 1}),
-        (Moment.AFTER_SYNC, 1, "*", "after fsync of d/1.tmp", {"1.tmp": 1}),
-        (Moment.ANY, 3, "*", "d/1.tmp to d/1.wal", {"1.tmp": 1}),
-        (Moment.AFTER_RENAME, 2, "", "d/2.tmp to d/2.wal", {"1.wal": 1, "2.wal": 1}),
+        (CrashMoment.BEFORE_WRITE, 2, "*.tmp", "before write of d/2.tmp", {"1.wal": 1, "2.tmp": 0}),
+        (CrashMoment.AFTER_WRITE, 1, "d/2.*", "after write of d/2.tmp", {"1.wal": 1, "2.tmp": 1}),
+        (CrashMoment.AFTER_SYNC, 1, "*", "after fsync of d/1.tmp", {"1.tmp": 1}),
+        (CrashMoment.ANY, 3, "*", "d/1.tmp to d/1.wal", {"1.tmp": 1}),
+        (CrashMoment.AFTER_RENAME, 2, "", "d/2.tmp to d/2.wal", {"1.wal": 1, "2.wal": 1}),
     ],
 )
 async def test_the_crash_comes_at_the_chosen_call(  # noqa: PLR0917
-    tmp_path: Path, moment: Moment, count: int, glob: str, said: str, sizes: dict[str, int]
+    tmp_path: Path, moment: CrashMoment, count: int, glob: str, said: str, sizes: dict[str, int]
 ) -> None:
     with crashable(tmp_path) as (program, points):
         await points.arm(moment, count, glob)
         assert await asyncio.to_thread(program.do, SAVE) == ""
         did = await points.report()
     assert did.effect
-    assert did.words.startswith("n0 crashed")
-    assert did.words.endswith(said)
+    assert did.description.startswith("n0 crashed")
+    assert did.description.endswith(said)
     assert sizes_in(tmp_path / "n0" / "d") == sizes
 
 
 async def test_a_point_that_is_not_reached_is_said_so_and_forgotten(tmp_path: Path) -> None:
     with crashable(tmp_path) as (program, points):
-        await points.arm(Moment.BEFORE_SYNC, 2, "1.*")
+        await points.arm(CrashMoment.BEFORE_SYNC, 2, "1.*")
         assert program.do(SAVE) == "ok"
         assert await points.report() == Evidence("such calls of n0 on **/1.*: 1", False)
         assert program.do(SAVE) == "ok"
@@ -97,7 +97,7 @@ def test_a_glob_matches_what_pathlib_finds(tmp_path: Path, glob: str) -> None:
 async def test_a_torn_write_leaves_only_what_a_crash_can(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: str, states: list[bytes]
 ) -> None:
-    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
+    monkeypatch.setattr(crash_points, "TEAR_TIMEOUT_S", 60)
     with crashable(tmp_path) as (program, points):
         program.do("file = os.open('d/1.wal', os.O_RDWR | os.O_CREAT); os.write(file, b'o' * 1024)")
         tearing = asyncio.create_task(points.tear(random.Random(1)))

@@ -23,8 +23,8 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import ReadOnly
 from hearsay.nemesis.disks import crash_points, disks
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk, RestoreFile, TruncateFile, ZeroBlock
-from hearsay.nemesis.faults.disk import FillDisk, ReadOnlyDisk, TearLog
+from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
+from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
 from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
@@ -49,7 +49,7 @@ class Watched(LiveSystem):
     deaths: tuple[str, ...] = ()
 
     def pid(self, node: str) -> int:
-        return self.nodes.processes()[node]
+        return self.nodes.root_pids()[node]
 
     async def read(self, node: int) -> tuple[int, ...]:
         client = self.client(ProcessId(0), node)
@@ -104,8 +104,10 @@ async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path
         assert "flipped bit" in flipped.detail
         did = await undo(flipped, system.parts)
         assert did.effect
-        assert did.words.startswith("n0 refused to start, so the damage was undone: n0 ended with")
-        assert did.words.endswith("is damaged"), "the node's last line"
+        assert did.description.startswith(
+            "n0 refused to start, so the damage was undone: n0 ended with"
+        )
+        assert did.description.endswith("is damaged"), "the node's last line"
         assert await system.read(0) == tuple(ELEMENTS)
 
 
@@ -124,17 +126,17 @@ async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -
         assert await system.add(1, *ELEMENTS)
         removed = await inject(RemoveNode(n1), system.parts, rng)
         did = await undo(await inject(FlipBit(n1), system.parts, rng, [removed]), system.parts)
-        assert (did.words.startswith("n1 refused to start"), deaths) == (True, [])
+        assert (did.description.startswith("n1 refused to start"), deaths) == (True, [])
 
 
 async def test_damage_is_not_mended_because_a_broken_disk_keeps_the_node_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(disks, "STEADY_S", 0)
-    async with sets(tmp_path, faults=[ReadOnlyDisk(All())]) as system:
+    monkeypatch.setattr(disks, "UPTIME_MIN_S", 0)
+    async with sets(tmp_path, faults=[DiskReadOnly(All())]) as system:
         (node,) = system.names
         await system.disks.impose_on_disk(node, ReadOnly())
-        await undo(await inject(LoseDisk(All()), system.parts, random.Random(1)), system.parts)
+        await undo(await inject(WipeDisk(All()), system.parts, random.Random(1)), system.parts)
         await heal_all(system.parts)
         assert await system.read(0) == ()
 
@@ -142,7 +144,9 @@ async def test_damage_is_not_mended_because_a_broken_disk_keeps_the_node_down(
 async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
     async with sets(tmp_path, checksums="no") as system:
         flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
-        assert (await undo(flipped, system.parts)).words == "n0 started despite its damaged files"
+        assert (
+            await undo(flipped, system.parts)
+        ).description == "n0 started despite its damaged files"
         assert await system.read(0) != tuple(ELEMENTS)
 
 
@@ -158,20 +162,20 @@ async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
 async def test_a_lost_disk_makes_the_next_start_a_first_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(disks, "STEADY_S", 0)
+    monkeypatch.setattr(disks, "UPTIME_MIN_S", 0)
     async with sets(tmp_path) as system:
-        kind, asked = type(system.guarded.system), list[Node]()
+        kind, requested = type(system.guarded.system), list[Node]()
         command = kind.command
 
         def noting(self: System, node: Node) -> object:
-            asked.append(node)
+            requested.append(node)
             return command(self, node)
 
         monkeypatch.setattr(kind, "command", noting)
         assert (
-            await undo(await inject(LoseDisk(All()), system.parts, random.Random(1)), system.parts)
+            await undo(await inject(WipeDisk(All()), system.parts, random.Random(1)), system.parts)
         ).effect
-        assert [(node.starts, node.wipes) for node in asked] == [(0, 1)]
+        assert [(node.starts, node.wipes) for node in requested] == [(0, 1)]
         assert await system.read(0) == ()
 
 
@@ -202,10 +206,10 @@ async def test_a_damaged_node_may_die_later(
 async def test_an_unfinished_write_is_cut_off(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(crash_points, "TEAR_MAX_S", 60)
-    async with sets(tmp_path, faults=[TearLog(All())]) as system:
-        tearing = asyncio.create_task(inject(TearLog(All()), system.parts, random.Random(1)))
-        while system.disks._crashes[NodeId("n0")]._point is None:
+    monkeypatch.setattr(crash_points, "TEAR_TIMEOUT_S", 60)
+    async with sets(tmp_path, faults=[CrashTorn(All())]) as system:
+        tearing = asyncio.create_task(inject(CrashTorn(All()), system.parts, random.Random(1)))
+        while system.disks._crash_points[NodeId("n0")]._point is None:
             await pause(0)
         assert not await system.add(0, 50)
         torn = await tearing
@@ -215,14 +219,16 @@ async def test_an_unfinished_write_is_cut_off(
 
 
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
-    async with sets(tmp_path, faults=[FillDisk(All())]) as system:
-        unused = await inject(FillDisk(All()), system.parts, random.Random(1))
+    async with sets(tmp_path, faults=[DiskFull(All())]) as system:
+        unused = await inject(DiskFull(All()), system.parts, random.Random(1))
         assert (await undo(unused, system.parts)).effect is False
-        full = await inject(FillDisk(All()), system.parts, random.Random(1))
+        full = await inject(DiskFull(All()), system.parts, random.Random(1))
         assert not await system.add(0, 50)
         did = await undo(full, system.parts)
         assert did.effect
-        assert did.words.startswith("repaired the disk of n0; calls that failed: 1, first write of")
+        assert did.description.startswith(
+            "repaired the disk of n0; calls that failed: 1, first write of"
+        )
         assert await system.add(0, 51)
         assert await system.read(0) == (*ELEMENTS, 51)
 

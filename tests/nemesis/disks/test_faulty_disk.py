@@ -78,9 +78,9 @@ def test_a_condition_disturbs_its_calls_and_no_others(
             disk.impose(condition)
         outcomes = {line: program.do(line) for line in SPARED + SYNCS + NEEDS_ROOM + NEEDS_NONE}
         assert {line: error for line, error in outcomes.items() if error != "ok"} == failing
-        assert (disk.failed_at is not None) == bool(failing)
+        assert (disk.failed_at_ns is not None) == bool(failing)
         did = disk.lift(condition or Full())
-        assert said in did.words
+        assert said in did.description
         assert did.effect is (None if condition is None else True)
         assert program.do("os.write(appended, b'x'); os.fsync(file)") == "ok"
         assert not program.failures

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.disks.damage import BLOCK, SPARED, NamedFiles, content_size
-from hearsay.system_under_test.node import OUTPUT
+from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles, content_size
+from hearsay.system_under_test.node import LOG_FILE
 
 PATTERNS = ("wal/*.wal", "*.log")
 TEXT = b'["k1", 23]\n'
@@ -24,7 +24,7 @@ def node(tmp_path: Path) -> Path:
 @pytest.fixture
 def log(node: Path) -> Path:
     (node / "wal").mkdir()
-    (node / OUTPUT).write_text("what the node prints is not its data")
+    (node / LOG_FILE).write_text("what the node prints is not its data")
     return node / "wal" / "0.wal"
 
 
@@ -33,40 +33,40 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     log: Path, node: Path, seed: int
 ) -> None:
     log.write_bytes(before := TEXT * 100)
-    files = NamedFiles(node, PATTERNS)
-    files.begin()
+    files = DataFiles(node, PATTERNS)
+    files.record_baseline()
     written = before + bytes(range(1, 256)) * 200
     log.write_bytes(written + bytes(100_000))  # The zeros are preallocated space.
     did = files.flip_bit(random.Random(seed))
     damaged = log.read_bytes()
     (at,) = (n for n, byte in enumerate(written) if damaged[n] != byte)
     assert (damaged[at] ^ written[at]).bit_count() == 1
-    assert len(before) <= at < len(written) - SPARED
+    assert len(before) <= at < len(written) - PROTECTED_TAIL_BYTES
     assert did.effect
-    assert f"of byte {at:,} of wal/0.wal" in did.words
-    assert files.originals.is_damaged
-    assert files.originals.mend()
+    assert f"of byte {at:,} of wal/0.wal" in did.description
+    assert files.backup.is_damaged
+    assert files.backup.repair()
     assert log.read_bytes() == written + bytes(100_000)
-    assert not files.originals.is_damaged
+    assert not files.backup.is_damaged
 
 
 def test_file_that_the_node_has_written_anew_is_not_mended(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     files.flip_bit(random.Random(1))
-    files.originals.accept()
+    files.backup.accept_damage()
     log.write_bytes(shorter := b"?")
-    assert not files.originals.mend()
+    assert not files.backup.repair()
     assert log.read_bytes() == shorter
 
 
 def test_a_running_node_may_remove_a_file_meanwhile(
     log: Path, node: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     # ``found`` lists the log, although the file does not exist.
-    monkeypatch.setattr(NamedFiles, "find", lambda *_: [log])
-    files.begin()
+    monkeypatch.setattr(DataFiles, "find", lambda *_: [log])
+    files.record_baseline()
     log.write_bytes(TEXT * 10_000)
     assert files.flip_bit(random.Random(1)).effect
 
@@ -84,7 +84,7 @@ def test_a_running_node_may_remove_a_directory_meanwhile(
         return scandir(path)
 
     monkeypatch.setattr(os, "scandir", too_late)
-    assert NamedFiles(node, ("**/*.wal",)).find() == [log]
+    assert DataFiles(node, ("**/*.wal",)).find() == [log]
     assert not doomed.exists()
 
 
@@ -92,11 +92,11 @@ def test_a_running_node_may_remove_a_directory_meanwhile(
 def test_damage_that_finds_nothing_says_so(log: Path, node: Path, content: bytes | None) -> None:
     if content is not None:
         log.write_bytes(content)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     did = files.flip_bit(random.Random(1))
     assert did.effect is False
-    assert "has not written to any file" in did.words
-    assert "'wal/*.wal' or '*.log'" in did.words
+    assert "has not written to any file" in did.description
+    assert "'wal/*.wal' or '*.log'" in did.description
     assert (log.read_bytes() if log.exists() else None) == content
 
 
@@ -110,64 +110,66 @@ def test_zeros_at_the_end_are_no_content(tmp_path: Path, content: bytes) -> None
 
 @pytest.mark.parametrize("seed", range(5))
 def test_a_block_that_holds_data_is_zeroed(log: Path, node: Path, seed: int) -> None:
-    data, hole = TEXT * 10, bytes(40 * BLOCK)
+    data, hole = TEXT * 10, bytes(40 * BLOCK_BYTES)
     log.write_bytes(written := hole + data + hole + TEXT * 1_000 + hole)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     did = files.zero_block(random.Random(seed))
-    assert did.words.startswith(f"zeroed 4,096 bytes from byte {len(hole):,} of wal/0.wal")
+    assert did.description.startswith(f"zeroed 4,096 bytes from byte {len(hole):,} of wal/0.wal")
     assert log.read_bytes() == written.replace(data, bytes(len(data)), 1)
-    assert files.originals.mend()
+    assert files.backup.repair()
     assert log.read_bytes() == written
 
 
 def test_data_are_cut_off_and_not_just_preallocated_space(log: Path, node: Path) -> None:
     log.write_bytes(written := TEXT * 100 + bytes(100_000))
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     did = files.truncate(random.Random(1))
     size = log.stat().st_size
     assert size < 1_100
-    assert did.words.startswith(f"cut off {1_100 - size:,} bytes of data from byte {size:,} of wal")
-    assert files.originals.mend()
+    assert did.description.startswith(
+        f"cut off {1_100 - size:,} bytes of data from byte {size:,} of wal"
+    )
+    assert files.backup.repair()
     assert log.read_bytes() == written
 
 
 def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path: Path) -> None:
     log.write_bytes(TEXT)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     copies = files.copy(tmp_path)
     assert files.restore(copies).effect is False
     log.write_bytes(TEXT * 2)
-    said = "put back an older copy of wal/0.wal (22 bytes), which differs from byte 11 on"
-    assert files.restore(copies).words == said
+    message = "put back an older copy of wal/0.wal (22 bytes), which differs from byte 11 on"
+    assert files.restore(copies).description == message
     assert log.read_bytes() == TEXT
 
 
 def test_a_lost_disk_keeps_the_output_and_can_come_back(log: Path, node: Path) -> None:
     log.write_bytes(TEXT)
-    files = NamedFiles(node, ("*.other",))
-    assert files.wipe().words == "deleted all files: 1, with 11 bytes"
-    assert list(node.iterdir()) == [node / OUTPUT]
+    files = DataFiles(node, ("*.other",))
+    assert files.wipe().description == "deleted all files: 1, with 11 bytes"
+    assert list(node.iterdir()) == [node / LOG_FILE]
     (node / "new").touch()
-    assert files.originals.mend()
+    assert files.backup.repair()
     assert (log.read_bytes(), (node / "new").exists()) == (TEXT, False)
     assert list(node.parent.iterdir()) == [node]
 
 
 def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     files.flip_bit(random.Random(1))
     log.write_bytes(b"")
-    assert files.originals.mend()
+    assert files.backup.repair()
     assert log.read_bytes() == TEXT * 100
 
 
 def test_mending_keeps_what_the_node_has_written_since(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
-    files = NamedFiles(node, PATTERNS)
+    files = DataFiles(node, PATTERNS)
     files.flip_bit(random.Random(1))
     log.write_bytes(log.read_bytes() + b"more")
-    assert files.originals.mend()
+    assert files.backup.repair()
     assert log.read_bytes() == TEXT * 100 + b"more"
 
 
@@ -176,15 +178,15 @@ def test_a_file_that_the_node_never_writes_is_hit_only_by_a_glob(
     log: Path, node: Path, glob: str
 ) -> None:
     log.with_suffix(".conf").write_bytes(TEXT)
-    files = NamedFiles(node, ("**/*",))
-    files.begin()
+    files = DataFiles(node, ("**/*",))
+    files.record_baseline()
     assert files.flip_bit(random.Random(1)).effect is False
-    assert "of wal/0.conf" in files.flip_bit(random.Random(1), glob).words
+    assert "of wal/0.conf" in files.flip_bit(random.Random(1), glob).description
 
 
 def test_a_file_that_is_overwritten_in_place_is_hit(log: Path, node: Path) -> None:
     log.write_bytes(TEXT)
-    files = NamedFiles(node, PATTERNS)
-    files.begin()
+    files = DataFiles(node, PATTERNS)
+    files.record_baseline()
     os.utime(log, ns=(0, 0))
     assert files.flip_bit(random.Random(1)).effect

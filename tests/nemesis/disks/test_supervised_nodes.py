@@ -18,10 +18,10 @@ from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
-from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import FailSync, FillDisk, ReadOnlyDisk
+from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskReadOnly
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
@@ -46,8 +46,8 @@ async def suffering(directory: Path, fault: Fault) -> AsyncIterator[LiveSystem]:
     require_supervisor()
     blamed: list[object] = []
     async with LiveSystem(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *why: blamed.append(why)
-        system.on_alarm = lambda *why: blamed.append(why)
+        system.nodes.on_death = lambda *reason: blamed.append(reason)
+        system.on_alarm = lambda *reason: blamed.append(reason)
         assert await ask(system, Add("k1", 1)) == Ok()
         yield system
         await system.settle(0)
@@ -71,8 +71,11 @@ async def ask(system: LiveSystem, call: Add | Read) -> object:
 @pytest.mark.parametrize(
     ("fault", "said"),
     [
-        (FillDisk(All()), "first write of sets.log (ENOSPC); n0 had exited"),
-        (CrashAt(All(), Moment.BEFORE_WRITE), "n0 crashed before write of sets.log; restarted n0"),
+        (DiskFull(All()), "first write of sets.log (ENOSPC); n0 had exited"),
+        (
+            CrashAt(All(), CrashMoment.BEFORE_WRITE),
+            "n0 crashed before write of sets.log; restarted n0",
+        ),
     ],
 )
 async def test_a_node_that_dies_of_a_fault_is_restarted(
@@ -81,10 +84,10 @@ async def test_a_node_that_dies_of_a_fault_is_restarted(
     async with suffering(tmp_path, fault) as system:
         injected = await inject(fault, system.parts, random.Random(1))
         assert await ask(system, Add("k1", 2)) != Ok()
-        await process_of(system).ended()
+        await process_of(system).wait()
         did = await undo(injected, system.parts)
         assert did.effect
-        assert did.words.endswith(said)
+        assert did.description.endswith(said)
         assert await ask(system, Read("k1")) == Ok((1,))
 
 
@@ -100,7 +103,7 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
     tmp_path: Path, line: str, *, has_recovered: bool, is_blamed: bool
 ) -> None:
     require_supervisor()
-    fault, blamed, stays = FillDisk(All()), list[str](), Fragile()
+    fault, blamed, stays = DiskFull(All()), list[str](), Fragile()
     stays.stays = True
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
         system.nodes.on_death = lambda *_: blamed.append("death")
@@ -111,14 +114,14 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         await undo(injected, system.parts)
         assert await ask(system, Read("k1")) == Ok(())  # The node is done with logging.
         await system.settle(0)
-        system.disks.acknowledged(N0, monotonic_ns() if has_recovered else sent_ns)
-        process_of(system).note(line)
+        system.disks.record_ack(N0, monotonic_ns() if has_recovered else sent_ns)
+        process_of(system).append_to_log(line)
         await system.settle(0)
-        assert bool(system.excuse(N0)) != is_blamed
+        assert bool(system.harness_interference(N0)) != is_blamed
         os.kill(process_of(system).pid, signal.SIGKILL)
-        await process_of(system).ended()
+        await process_of(system).wait()
         assert blamed == ["alarm", "death"] * is_blamed
-        assert not (is_blamed and system.excuse(N0))
+        assert not (is_blamed and system.harness_interference(N0))
         assert list(system.nodes.starting()) == [N0] * (not is_blamed)
 
 
@@ -134,17 +137,17 @@ async def test_a_disk_error_explains_an_abort_but_no_segmentation_fault(
     tmp_path: Path, end: signal.Signals, line: str, expected: list[str]
 ) -> None:
     require_supervisor()
-    fault, blamed, stays = FillDisk(All()), list[str](), Fragile()
+    fault, blamed, stays = DiskFull(All()), list[str](), Fragile()
     stays.stays = True
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *_: blamed.append(system.excuse(N0) or "death")
+        system.nodes.on_death = lambda *_: blamed.append(system.harness_interference(N0) or "death")
         system.on_alarm = lambda *_: blamed.append("alarm")
         await inject(fault, system.parts, random.Random(1))
         assert await ask(system, Add("k1", 1)) != Ok()
-        process_of(system).note(line)
+        process_of(system).append_to_log(line)
         await system.settle(0)
         os.kill(process_of(system).pid, end)
-        await process_of(system).ended()
+        await process_of(system).wait()
         assert blamed == expected
 
 
@@ -165,13 +168,13 @@ def test_a_start_that_fails_after_a_side_effect_is_inconclusive(tmp_path: Path) 
 
 
 async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:
-    async with suffering(tmp_path, fault := ReadOnlyDisk(All())) as system:
+    async with suffering(tmp_path, fault := DiskReadOnly(All())) as system:
         injected = await inject(fault, system.parts, random.Random(1))
         system.nodes.holds.clear()
         await system.nodes.kill(N0)
         await system.nodes.start(N0)
-        assert await system.unreachable() is not None
-        assert "of sets.log (EROFS)" in (await undo(injected, system.parts)).words
+        assert await system.probe_connectivity() is not None
+        assert "of sets.log (EROFS)" in (await undo(injected, system.parts)).description
         assert await ask(system, Read("k1")) == Ok((1,))
 
 
@@ -180,7 +183,7 @@ async def test_a_bug_in_a_handler_is_hearsays_own_trouble(
 ) -> None:
     async def run() -> None:
         with LoopErrors():
-            async with suffering(tmp_path, FailSync(All())):
+            async with suffering(tmp_path, DiskFailSync(All())):
                 pass
 
     monkeypatch.setattr(FaultyDisk, "handle", lambda *_: 1 / 0)

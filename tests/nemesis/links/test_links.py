@@ -1,7 +1,7 @@
 """Tests of how the proxies tell whether a fault took effect.
 
 For example, a pause took effect only if the proxies saw no traffic from the paused node. A cut
-cannot take effect if the nodes have never used the proxies, so imposing it raises ``CannotBite``.
+cannot take effect if the nodes have never used the proxies, so imposing it raises ``IneffectiveFault``.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import cast
 import pytest
 
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.errors import CannotBite
+from hearsay.nemesis.errors import IneffectiveFault
 from hearsay.nemesis.links import layer
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.links import Links
@@ -31,7 +31,7 @@ async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Clust
     system = Links(cluster.layer, cast("Nodes", nodes))
     await cluster.connect(CLIENTS, "b")
     with pytest.raises(
-        CannotBite, match=r"must use the addresses of Node\.address_of.*--network hosts"
+        IneffectiveFault, match=r"must use the addresses of Node\.address_of.*--network hosts"
     ):
         await system.impose([AB], Cut())
     await system.impose([AB, Link(CLIENTS, "b")], Cut())
@@ -53,7 +53,7 @@ async def test_a_connection_that_nobody_answers_proves_a_cut(cluster: Cluster) -
 async def test_paused_node_that_goes_on_talking_was_not_silent(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(layer, "UNDER_WAY_S", 0.0)
+    monkeypatch.setattr(layer, "IN_FLIGHT_MAX_S", 0.0)
     near, far = await cluster.connect("a", "b")
     near.send(b"before")
     await far.hears(b"before")

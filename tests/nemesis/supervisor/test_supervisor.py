@@ -17,7 +17,7 @@ import pytest
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Hold
+from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S, eventually
 from tests.supervised import supervised
@@ -83,8 +83,8 @@ def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> 
     handler = Scripted(Trap("openat").when(2, os.O_DSYNC), Trap("fsync"))
     with supervised(tmp_path, handler) as program:
         program.do("from hearsay.system_under_test.processes import linux")
-        private = "linux.mount('none', '/', flags=linux.ALL_PRIVATE)"
-        if program.do(f"linux.unshare(linux.NEW_MOUNT); {private}") != "ok":
+        private = "linux.mount('none', '/', flags=linux.MS_REC_PRIVATE)"
+        if program.do(f"linux.unshare(linux.CLONE_NEWNS); {private}") != "ok":
             pytest.skip("only root has a view of its own")
         assert program.do(f"{view}; os.fsync(os.open('data/log', os.O_DSYNC))") == "ok"
         assert [handler.seen.get_nowait() for _ in range(2)] == [(f"{tmp_path}/real/log",)] * 2
@@ -119,7 +119,7 @@ def test_a_signal_in_the_queue_is_a_side_effect_unless_the_call_is_restarted(
         released.set()
         outcome = program.do("if failed: raise OSError(ctypes.get_errno(), '')")
         assert outcome == ("ok" if restarts else "EINTR")
-        program.do("hand_over.sign_off()")
+        program.do("hand_over.send_final_call()")
         assert ("may have failed with EINTR" in program.supervisor.side_effect) != restarts
 
 
@@ -131,7 +131,7 @@ def test_a_held_call_goes_on_to_the_next_handler(tmp_path: Path, kernel: str) ->
         return None if released.is_set() else Hold(0.001, hold)
 
     holds = Scripted(Trap("fsync"), decide=hold)
-    fails = Scripted(Trap("fsync"), Trap("fdatasync"), decide=lambda: Answer(errno.EIO))
+    fails = Scripted(Trap("fsync"), Trap("fdatasync"), decide=lambda: SyscallResult(errno.EIO))
     last = Scripted(Trap("fsync"))
     with supervised(tmp_path, holds, fails, last, before=kernel) as program:
         assert program.do(f"{OPEN}; os.fdatasync(file)") == "EIO"
@@ -187,7 +187,9 @@ def compiled(directory: Path, source: str, *flags: str) -> Path:
 def test_a_static_child_is_supervised(tmp_path: Path) -> None:
     source = "#include <errno.h>\n#include <unistd.h>\nint main() { return fsync(1) ? errno : 0; }"
     static = compiled(tmp_path, source)
-    with supervised(tmp_path, Scripted(Trap("fsync"), decide=lambda: Answer(errno.EIO))) as program:
+    with supervised(
+        tmp_path, Scripted(Trap("fsync"), decide=lambda: SyscallResult(errno.EIO))
+    ) as program:
         assert program.do(f"raise OSError(subprocess.call('{static}'), '')") == "EIO"
 
 
@@ -207,4 +209,4 @@ def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_
         ask = "from hearsay.nemesis.supervisor import supervisor; why = supervisor.obstacle()"
         assert program.do(f"import site; site.main(); {ask}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
-    assert probe.obstacle() is None
+    assert probe.unsupported_reason() is None

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay import Node
 from hearsay.base.errors import BadInput
-from hearsay.base.mistakes import BUNDLED, Raised, in_time
+from hearsay.base.mistakes import BUNDLED_DIR, UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test import programs
 from hearsay.system_under_test.definition import with_settings
@@ -51,7 +51,7 @@ def node(directory: Path) -> Node:
 
 
 def test_every_file_is_covered_here() -> None:
-    paths = list(BUNDLED.glob("[!_]*.py"))
+    paths = list(BUNDLED_DIR.glob("[!_]*.py"))
     assert {path.stem for path in paths} == {*PACKAGES, "maelstrom", "pysyncobj"}
 
 
@@ -64,16 +64,18 @@ def test_a_system_names_what_is_not_installed(
             load_system(name)
         return
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(programs, "_PLACES", ())
-    with pytest.raises(Raised, match=f"(apt install|conda-forge) {PACKAGES[name]}") as raised:
-        in_time(load_system(name).command, node(tmp_path), seconds=5)
+    monkeypatch.setattr(programs, "_SEARCH_GLOBS", ())
+    with pytest.raises(
+        UserException, match=f"(apt install|conda-forge) {PACKAGES[name]}"
+    ) as raised:
+        call_with_timeout(load_system(name).command, node(tmp_path), seconds=5)
     # The error points to a line of the system's file, even though that file is part of Hearsay.
     assert re.search(r"databases/\w+\.py:", str(raised.value))
 
 
 def test_maelstrom_asks_for_the_program_to_run(tmp_path: Path) -> None:
-    with pytest.raises(Raised, match=r"no node program was given; name it with --set bin="):
-        in_time(load_system("maelstrom").command, node(tmp_path), seconds=5)
+    with pytest.raises(UserException, match=r"no node program was given; name it with --set bin="):
+        call_with_timeout(load_system("maelstrom").command, node(tmp_path), seconds=5)
 
 
 def test_etcd_promises_less_if_nodes_answer_reads_alone() -> None:
@@ -91,7 +93,7 @@ def test_a_program_is_found_where_debian_puts_it(
         server.parent.mkdir(parents=True)
         server.touch(mode=0o755)
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(programs, "_PLACES", (f"{tmp_path.relative_to('/')}/*/bin",))
+    monkeypatch.setattr(programs, "_SEARCH_GLOBS", (f"{tmp_path.relative_to('/')}/*/bin",))
     newest = tmp_path / "15" / "bin" / "postgres"
     assert programs.find_program("postgres", package="postgresql") == str(newest)
 
@@ -104,4 +106,4 @@ def test_a_zookeeper_node_knows_whether_it_was_removed(
     (tmp_path / "zoo.cfg").write_text(f"tickTime=200\ndynamicConfigFile={tmp_path}/members\n")
     (tmp_path / "members").write_text(members)
     restarted = Node(name="n0", ports={}, directory=tmp_path, starts=1)
-    assert zookeeper.knows_itself(restarted) is is_member
+    assert zookeeper.is_in_own_config(restarted) is is_member

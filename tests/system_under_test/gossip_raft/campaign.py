@@ -9,9 +9,9 @@ from typing import Final
 from hearsay.base.names import MS, SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.own_faults import SIMULATED
-from hearsay.lab.simulated.run import CORRECT, Simulated, simulate
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.simulated.run import CORRECT, SimulationResult, simulate
 from hearsay.nemesis.plan import Pace
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -28,7 +28,7 @@ RESTLESS: Final = Pace(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Campaign:
-    """The settings that all runs of a campaign share; ``node`` is as in ``WorldOptions``."""
+    """The settings that all runs of a campaign share; ``node`` is as in ``ClusterOptions``."""
 
     nodes: int | None = None
     faults: tuple[str, ...]
@@ -36,7 +36,7 @@ class Campaign:
     reads: str | None = None
     node: Mapping[str, int | str | None] = field(default_factory=dict)
 
-    def run(self, seed: int, mutant: Mutant = CORRECT) -> Simulated:
+    def run(self, seed: int, mutant: Mutant = CORRECT) -> SimulationResult:
         given = {
             "workload": self.workload,
             "nodes": self.nodes,
@@ -46,12 +46,12 @@ class Campaign:
             "rate_hz": 30.0,
             "reads": self.reads,
         }
-        plan = draw_plan(seed, given)
-        world = replace(plan.world, node={**plan.world.node, **self.node})
-        schedule = plan_faults(plan.options, SIMULATED, pace=RESTLESS, leader_first=False)
-        return simulate(replace(plan, schedule=schedule, world=world), mutant)
+        plan = sample_plan(seed, given)
+        world = replace(plan.simulation, node={**plan.simulation.node, **self.node})
+        schedule = plan_faults(plan.options, SIMULATED_FAULTS, pace=RESTLESS, leader_first=False)
+        return simulate(replace(plan, schedule=schedule, simulation=world), mutant)
 
-    def survived(self, seeds: int) -> list[Simulated]:
+    def survived(self, seeds: int) -> list[SimulationResult]:
         """Run without a mutant for several seeds, assert that no run is invalid; return the runs.
 
         Up to a tenth of the runs may be inconclusive, because sometimes no fault takes effect.

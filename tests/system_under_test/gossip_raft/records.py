@@ -49,7 +49,7 @@ def drain(node: Node) -> list[Ready]:
     while ready := node.take_ready():
         readys.append(ready)
         if ready.persist is not None:
-            node.persisted()
+            node.on_persisted()
         for entry in ready.committed:
             node.apply(entry)
     return readys

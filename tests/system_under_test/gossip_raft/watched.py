@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, TypeVar
 
 from hearsay.base.names import MS, NodeId
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.system_under_test.gossip_raft.core.messages import Body, Message, PutEntries
@@ -18,7 +18,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
 
 Result = TypeVar("Result")
 
@@ -58,8 +61,8 @@ class WatchedCluster(SimulatedCluster):
         rules: Callable[[], Rules] = Rules,
     ) -> None:
         """Start the cluster; ``node`` holds node settings that override or extend ``QUICK``."""
-        options = WorldOptions(nodes=nodes, node={**QUICK, **(node or {})})
-        super().__init__(options, lambda name: derive(seed, name), rules=rules)
+        options = ClusterOptions(nodes=nodes, node={**QUICK, **(node or {})})
+        super().__init__(options, lambda name: derive_rng(seed, name), rules=rules)
         self.heard: list[Message] = []
         self.answers: list[Body] = []
         self._asked = 0
@@ -101,10 +104,10 @@ class WatchedCluster(SimulatedCluster):
     def everybody_applied_the_same(self) -> bool:
         return len({(s.last, s.commit, s.applied) for s in self.statuses().values()}) == 1
 
-    def _reach(self, node: NodeId, message: Message) -> None:
+    def _deliver_to_node(self, node: NodeId, message: Message) -> None:
         self.heard.append(message)
-        super()._reach(node, message)
+        super()._deliver_to_node(node, message)
 
-    def _to_client(self, message: Message) -> None:
+    def _deliver_to_client(self, message: Message) -> None:
         self.answers.append(message.body)
-        super()._to_client(message)
+        super()._deliver_to_client(message)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 
 
 def require_hosts() -> None:
     try:
-        isolated(lambda _: None)
+        call_in_namespaces(lambda _: None)
     except PermissionError as error:
         pytest.skip(f"no namespaces can be made: {error}")

@@ -24,10 +24,10 @@ from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut
-from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
-from hearsay.runs.workers import spread
-from hearsay.system_under_test.hosts.host import HARNESS, on, run_in_host_loop
-from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.nemesis.links.switch.hosts import HostNetwork, hosts_unsupported_reason
+from hearsay.runs.workers import imap_unordered
+from hearsay.system_under_test.hosts.host import HARNESS, on_host, run_in_host_loop
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import UserThread
@@ -83,7 +83,7 @@ class Tellers(System):
 
 
 def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
-    return isolated(lambda _: run_in_host_loop(main()))
+    return call_in_namespaces(lambda _: run_in_host_loop(main()))
 
 
 def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_path: Path) -> None:
@@ -92,7 +92,7 @@ def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_pat
     async def main() -> None:
         async with LiveSystem(Tellers(), 2, tmp_path, random.Random(1)) as system:
             await system.nodes.kill(N0)
-            assert "n0: nothing listens on 10.77.0.10:53" in str(await system.unreachable())
+            assert "n0: nothing listens on 10.77.0.10:53" in str(await system.probe_connectivity())
             await system.nodes.start(N0)
             client = system.client(ProcessId(0), 0)
             assert await client.call(Read("k")) == Ok("n0 clients")
@@ -130,7 +130,7 @@ async def where_in_thread() -> str:
 @pytest.mark.parametrize("never_blocks", [False, True])
 def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks: bool) -> None:
     async def main() -> object:
-        system, hosts = Tellers(), Hosts([], (), random.Random(1))
+        system, hosts = Tellers(), HostNetwork([], (), random.Random(1))
         system.clients = Clients(never_blocks=never_blocks)
         guarded = GuardedSystem(system, hosts.host(HARNESS), hosts.host(CLIENTS))
         guarded.open()
@@ -146,11 +146,11 @@ def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks
 
 def broadcast(_: object = None) -> object:
     async def main() -> object:
-        hosts = Hosts(["n0", "n1"], ("a", "b"), random.Random(1))
-        with on(hosts.host("n0")), socket.socket(type=socket.SOCK_DGRAM) as listener:
+        hosts = HostNetwork(["n0", "n1"], ("a", "b"), random.Random(1))
+        with on_host(hosts.host("n0")), socket.socket(type=socket.SOCK_DGRAM) as listener:
             listener.setblocking(False)
-            listener.bind(("", hosts.listener("n0", "b")[1]))
-            with on(hosts.host("n1")), socket.socket(type=socket.SOCK_DGRAM) as caller:
+            listener.bind(("", hosts.listen_address("n0", "b")[1]))
+            with on_host(hosts.host("n1")), socket.socket(type=socket.SOCK_DGRAM) as caller:
                 caller.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
                 caller.sendto(b"hello", ("255.255.255.255", 7001))
             async with asyncio.timeout(TIMEOUT_S):
@@ -170,9 +170,9 @@ def test_unprivileged_user_gets_hosts_and_stays_that_user() -> None:
         tempfile.tempdir = "/tmp"  # noqa: S108  Root's own may be closed to others.
         os.setgid(NOBODY)
         os.setuid(NOBODY)
-        return why_no_hosts.__wrapped__() or broadcast()
+        return hosts_unsupported_reason.__wrapped__() or broadcast()
 
-    ((_, answer),) = spread(as_nobody, [0], jobs=2)
+    ((_, answer),) = imap_unordered(as_nobody, [0], jobs=2)
     if isinstance(answer, str) and "Operation not permitted" in answer:
         pytest.skip(answer)
     assert answer == (b"hello", NOBODY)
@@ -184,9 +184,9 @@ def denied(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         raise PermissionError(1, "Operation not permitted")
 
     monkeypatch.setattr(linux, "unshare", refuse)
-    why_no_hosts.cache_clear()
+    hosts_unsupported_reason.cache_clear()
     yield
-    why_no_hosts.cache_clear()
+    hosts_unsupported_reason.cache_clear()
 
 
 @pytest.mark.usefixtures("denied")

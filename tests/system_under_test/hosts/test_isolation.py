@@ -16,7 +16,7 @@ import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.histories.errors import UnwritableHistory
-from hearsay.system_under_test.hosts.isolation import Tell, isolated
+from hearsay.system_under_test.hosts.isolation import Notify, call_in_namespaces
 from hearsay.system_under_test.processes import tree
 from tests.processes import ROOT, TIMEOUT_S, eventually, python, wait_until_dead
 
@@ -25,30 +25,30 @@ def processes() -> set[int]:
     return {int(path.name) for path in Path("/proc").glob("[0-9]*")}
 
 
-def wait_forever(tell: Tell) -> None:
+def wait_forever(tell: Notify) -> None:
     tell("waiting")
     eventually(lambda: bool(select.select([], [], [], 0.01)[0]))
 
 
 def test_worker_sees_only_its_own_processes_and_no_network() -> None:
-    def look(_: Tell) -> object:
+    def look(_: Notify) -> object:
         return processes(), [name for _, name in socket.if_nameindex()].count("eth0"), os.getuid()
 
-    assert isolated(look) == ({1, 2}, 0, os.getuid())
+    assert call_in_namespaces(look) == ({1, 2}, 0, os.getuid())
 
 
 def test_news_and_answer_reach_a_caller_in_any_thread() -> None:
     heard: list[int] = []
     unpicklable = threading.Lock()
 
-    def count(tell: Tell) -> str:
+    def count(tell: Notify) -> str:
         with unpicklable:
             tell(1)
             tell(2)
         return "done"
 
     with ThreadPoolExecutor() as pool:
-        assert pool.submit(isolated, count, heard.append).result() == "done"
+        assert pool.submit(call_in_namespaces, count, heard.append).result() == "done"
     assert heard == [1, 2]
 
 
@@ -56,49 +56,51 @@ def test_news_and_answer_reach_a_caller_in_any_thread() -> None:
     "error", [BadInput("no"), UnwritableHistory("journal", "full"), OSError(28, "full", "file")]
 )
 def test_error_arrives_as_it_was_raised(error: Exception) -> None:
-    def fail(_: Tell) -> None:
+    def fail(_: Notify) -> None:
         raise error
 
     with pytest.raises(type(error)) as raised:
-        isolated(fail)
+        call_in_namespaces(fail)
     assert str(raised.value) == str(error)
 
 
 def test_error_that_cannot_be_pickled_arrives_with_its_traceback() -> None:
     class Local(Exception): ...
 
-    def fail(_: Tell) -> None:
+    def fail(_: Notify) -> None:
         raise Local("oh")
 
     with pytest.raises(RuntimeError, match=r"(?s)Local: oh.*in fail"):
-        isolated(fail)
+        call_in_namespaces(fail)
 
 
 def test_death_of_the_worker_is_trouble_of_the_environment() -> None:
     with pytest.raises(EnvironmentFailure, match="killed by SIGKILL"):
-        isolated(lambda _: os.kill(os.getpid(), signal.SIGKILL))
+        call_in_namespaces(lambda _: os.kill(os.getpid(), signal.SIGKILL))
     with pytest.raises(EnvironmentFailure, match="exit code 0"):
-        isolated(lambda _: os._exit(0))
+        call_in_namespaces(lambda _: os._exit(0))
 
 
 def test_ctrl_c_reaches_the_worker_instead_of_the_caller() -> None:
-    def outlive(tell: Tell) -> str:
+    def outlive(tell: Notify) -> str:
         signal.signal(signal.SIGINT, signal.default_int_handler)
         with pytest.raises(KeyboardInterrupt):
             wait_forever(tell)
         return "interrupted"
 
     before = signal.getsignal(signal.SIGINT)
-    assert isolated(outlive, lambda _: signal.raise_signal(signal.SIGINT)) == "interrupted"
+    assert (
+        call_in_namespaces(outlive, lambda _: signal.raise_signal(signal.SIGINT)) == "interrupted"
+    )
     assert signal.getsignal(signal.SIGINT) is before
 
 
 def test_orphans_are_reaped() -> None:
-    def leave_orphan(_: Tell) -> None:
+    def leave_orphan(_: Notify) -> None:
         subprocess.run(["/bin/sh", "-c", "true &"], check=True)
         eventually(lambda: processes() == {1, 2})
 
-    isolated(leave_orphan)
+    call_in_namespaces(leave_orphan)
 
 
 def test_caller_can_close_its_connections_and_give_up_meanwhile() -> None:
@@ -110,7 +112,7 @@ def test_caller_can_close_its_connections_and_give_up_meanwhile() -> None:
         raise LookupError(far.recv(1))
 
     with near, far, pytest.raises(LookupError, match="b''"):
-        isolated(wait_forever, hang_up)
+        call_in_namespaces(wait_forever, hang_up)
 
 
 CALLER = """
@@ -131,7 +133,7 @@ def test_nothing_outlives_a_killed_caller() -> None:
         try:
             assert caller.stdout is not None
             assert caller.stdout.readline() == b"started\n"
-            family = tree.living(caller.pid)
+            family = tree.list_tree(caller.pid)
         finally:
             caller.kill()
     assert len(family) == 5

@@ -61,7 +61,7 @@ async def test_a_node_finds_itself_at_each_start(tmp_path: Path) -> None:
     async with LiveSystem(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
         await system.nodes.kill(*system.names)
         await system.nodes.start(*system.names)
-        assert await system.unreachable() is None
+        assert await system.probe_connectivity() is None
 
 
 class Bypassing(System):
@@ -96,6 +96,6 @@ async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) ->
             await system.parts.links.impose([Link("n0", peer)], Refusing())
             did[peer] = await system.parts.links.lift([Link("n0", peer)], Refusing())
     assert did["n1"].effect is False
-    assert "n0 and n1 were connected past the proxies" in did["n1"].words
-    assert "--network hosts" in did["n1"].words
+    assert "n0 and n1 were connected past the proxies" in did["n1"].description
+    assert "--network hosts" in did["n1"].description
     assert did["n2"].effect is True

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hearsay.base.names import Nanos
 from hearsay.histories.cluster.poll import Status, StatusPoll
-from hearsay.system_under_test.nodes.lag import Lag
+from hearsay.system_under_test.nodes.lag import LagTracker
 
 NODES = ("n0", "n1", "n2")
 
@@ -35,9 +35,11 @@ def test_who_lags_and_since_when(
     def record(time: Nanos, indexes: tuple[int | None, ...]) -> None:
         for node, index in zip(NODES, indexes, strict=True):
             status = replace(Status(), **{field: index})
-            lag.record(StatusPoll(node=node, life=1, asked=time, answered=time, status=status))
+            lag.record(
+                StatusPoll(node=node, incarnation=1, requested=time, answered=time, status=status)
+            )
 
-    lag = Lag()
+    lag = LagTracker()
     record(Nanos(1), before)
     assert not lag.lagging(NODES, leader)
     lag.record_healing()

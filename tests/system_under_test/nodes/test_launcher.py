@@ -153,7 +153,7 @@ async def test_a_node_gets_the_users_python_path_and_no_other(
         monkeypatch.setenv("PYTHONPATH", path)
     system, _ = run_of(f"import os; assert os.getenv('PYTHONPATH') == {path!r}{LISTENS}", tmp_path)
     async with system:
-        assert system.nodes.processes()
+        assert system.nodes.root_pids()
 
 
 async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: Path) -> None:

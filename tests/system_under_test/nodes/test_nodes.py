@@ -28,7 +28,7 @@ from hearsay import (
     System,
 )
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import name_of
+from hearsay.base.loading import register_object
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import ProcessId
 from hearsay.live import system as live_system
@@ -90,7 +90,7 @@ class Sharded(Together, Replicated):
 async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
     async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
         await undo(await inject(Kill(All()), system.parts, random.Random(1)), system.parts)
-        assert await system.unreachable() is None
+        assert await system.probe_connectivity() is None
         assert [node.starts for node in system.nodes.all] == [2, 2]
 
 
@@ -98,7 +98,7 @@ async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Pat
 async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_killed_again: bool
 ) -> None:
-    monkeypatch.setattr(nodes, "LONE_START_MAX_S", 0.2)
+    monkeypatch.setattr(nodes, "DEGRADED_START_WAIT_S", 0.2)
     deaths: list[object] = []
     async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
         system.nodes.on_death = lambda *death: deaths.append(death)
@@ -111,13 +111,13 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
             for mark in ("n0-1", "n1-2"):  # The two are now one start apart.
                 (tmp_path / mark).touch()
         await heal_all(system.parts)
-        assert await system.unreachable() is None
+        assert await system.probe_connectivity() is None
     assert deaths == []
 
 
 @pytest.mark.parametrize("contact", Contact)
 async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: Contact) -> None:
-    async with LiveSystem(Sharded(), 3, tmp_path, random.Random(1), contact=contact) as system:
+    async with LiveSystem(Sharded(), 3, tmp_path, random.Random(1), routing=contact) as system:
         await system.follow_leader()
         answers = set()
         for number in range(3):
@@ -169,7 +169,7 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
 
 
 def nodes_of(typed: dict[str, int], system: System) -> object:
-    named = {**typed, "system": name_of(system, System, "system")}
+    named = {**typed, "system": register_object(system, System, "system")}
     return with_defaults(named, UserObjects(system=system))["nodes"]
 
 
@@ -212,7 +212,7 @@ async def test_no_node_outlives_another_when_all_are_killed(tmp_path: Path) -> N
 
     async with LiveSystem(Meeting(), 2, tmp_path, random.Random(1)) as system:
         await inject(Kill(All()), system.parts, random.Random(1))
-        assert not system.nodes.processes()
+        assert not system.nodes.root_pids()
 
 
 class Bootstrapped(Together):
@@ -246,22 +246,22 @@ async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_p
 async def test_a_slow_first_start_extends_the_limits_after_faults(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(live_system, "STRANDED_MAX_S", 0)
+    monkeypatch.setattr(live_system, "REBOOTSTRAP_AFTER_S", 0)
     clock, own = RunClock(), Bootstrapped()
 
     def take_an_hour(_: object, __: Node) -> None:
-        clock.began_at -= 3600 * 10**9
+        clock.origin_ns -= 3600 * 10**9
 
     monkeypatch.setattr(Bootstrapped, "ready", take_an_hour)
     async with LiveSystem(own, 1, tmp_path, random.Random(1), clock=clock) as system:
-        assert system.nodes.patience_s >= 2 * 3600
+        assert system.nodes.restart_timeout_min_s >= 2 * 3600
         own.start_timeout_s = 1e-9
         await system.nodes.kill(*system.names)
         await system.nodes.start(*system.names)
         own.asked.clear()
         monkeypatch.setattr(own, "ready", lambda _: False)
         for _ in range(3):
-            assert await system.unreachable()
+            assert await system.probe_connectivity()
         assert not own.asked
 
 
@@ -269,8 +269,8 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
 async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
 ) -> None:
-    monkeypatch.setattr(live_system, "STRANDED_MAX_S", 0)
-    monkeypatch.setattr(live_system, "PATIENCE_FACTOR", 0)
+    monkeypatch.setattr(live_system, "REBOOTSTRAP_AFTER_S", 0)
+    monkeypatch.setattr(live_system, "RESTART_TIMEOUT_FACTOR", 0)
     unready: set[str] = set()
 
     class Stranded(Bootstrapped):
@@ -281,7 +281,7 @@ async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     async with LiveSystem(own, 2, tmp_path, random.Random(1)) as system:
         unready |= {"n0", "n1"} if is_stranded else {"n0"}
         for _ in range(4):
-            assert await system.unreachable()
+            assert await system.probe_connectivity()
         assert own.asked.count("bootstrap of 2") == is_stranded
         unready.clear()
         summary = (await system.settle(0)).summary
@@ -306,5 +306,5 @@ async def test_only_an_exit_by_design_is_followed_by_a_restart(
 
     async with LiveSystem(Exiting(), 1, tmp_path, random.Random(1)) as system:
         system.nodes.on_death = lambda *_: outcomes.put_nowait("crash")
-        os.kill(system.nodes.processes()["n0"], signal.SIGUSR1)
+        os.kill(system.nodes.root_pids()["n0"], signal.SIGUSR1)
         assert await asyncio.wait_for(outcomes.get(), 60) == outcome

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from hearsay import LogEntry, Status
-from hearsay.system_under_test.nodes.poll_answers import WrongAnswer, log_of, status_of
+from hearsay.system_under_test.nodes.poll_answers import InvalidPollAnswer, parse_log, parse_status
 
 State = Enum("State", "FOLLOWER LEADER")
 ANY: Any = Status
@@ -19,17 +19,17 @@ ANY: Any = Status
     "role", ["Leader", "PRIMARY", "master", "leading\n", "StateLeader", "Role.LEADER", State.LEADER]
 )
 def test_leader_has_many_spellings(role: object) -> None:
-    assert status_of(ANY(role=role)).role == "leader"
+    assert parse_status(ANY(role=role)).role == "leader"
 
 
 @pytest.mark.parametrize("role", ["Follower", "candidate", "not_leader", "pre-leader", "standby"])
 def test_other_roles_do_not_lead(role: str) -> None:
-    assert status_of(Status(role=role)).role == role.lower()
+    assert parse_status(Status(role=role)).role == role.lower()
 
 
 def test_digests_are_stored_short_and_stay_distinct() -> None:
     digests: list[Any] = [0, -1, 2**64 - 1, 2**200, b"\xff", "\ud800", "x" * 999, "x" * 998 + "y"]
-    log = log_of([(index, 1, digest) for index, digest in enumerate(digests)])
+    log = parse_log([(index, 1, digest) for index, digest in enumerate(digests)])
     assert msgspec.json.decode(msgspec.json.encode(log), type=list[LogEntry]) == log
     assert len({entry.digest for entry in log}) == len(digests)
     assert max(len(str(entry.digest)) for entry in log) == 40
@@ -47,8 +47,8 @@ def test_digests_are_stored_short_and_stay_distinct() -> None:
     ],
 )
 def test_wrong_status_is_refused(answer: object, problem: str) -> None:
-    with pytest.raises(WrongAnswer, match=problem):
-        status_of(answer)
+    with pytest.raises(InvalidPollAnswer, match=problem):
+        parse_status(answer)
 
 
 @pytest.mark.parametrize(
@@ -62,10 +62,10 @@ def test_wrong_status_is_refused(answer: object, problem: str) -> None:
     ],
 )
 def test_wrong_log_is_refused(answer: object, problem: str) -> None:
-    with pytest.raises(WrongAnswer, match=problem):
-        log_of(answer)
+    with pytest.raises(InvalidPollAnswer, match=problem):
+        parse_log(answer)
 
 
 def test_log_may_begin_anywhere_and_zxids_may_leap() -> None:
     log = [LogEntry(2**32 + 7, 1, "a"), LogEntry(2**33 + 1, 2, "b")]
-    assert log_of([log[0], [2**33 + 1, 2, "b"]]) == log
+    assert parse_log([log[0], [2**33 + 1, 2, "b"]]) == log

@@ -41,9 +41,9 @@ def test_polls_of_each_life_are_judged_again_from_the_files(tmp_path: Path) -> N
     done = hearsay.run(Forked, workload="set", nodes=1, time=2, schedule=kill, store=tmp_path)
     assert done.directory is not None
     polls = [poll for poll in read_polls(done.directory.polls) if isinstance(poll, StatusPoll)]
-    assert {(poll.life, poll.status.term) for poll in polls} == {(1, 1), (2, 2)}
-    assert "different entries of term 1" in done.sentence
-    assert hearsay.check(done.directory.path).sentence == done.sentence
+    assert {(poll.incarnation, poll.status.term) for poll in polls} == {(1, 1), (2, 2)}
+    assert "different entries of term 1" in done.message
+    assert hearsay.check(done.directory.path).message == done.message
 
 
 def test_run_warns_of_methods_that_say_nothing_or_too_little(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.poll import LogPoll, NodePoll, StatusPoll
 from hearsay.system_under_test.nodes import polling
-from hearsay.system_under_test.nodes.polling import HANGING_MAX, Polling
+from hearsay.system_under_test.nodes.polling import PENDING_CALLS_MAX, Poller
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
 HERE = Path(__file__).name
@@ -29,14 +29,14 @@ DEADLINE_S = 60
 @pytest.fixture(autouse=True)
 def _without_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(polling, "INTERVAL_NS", SECOND // 1000)
-    monkeypatch.setattr(polling, "DYING_MAX_S", 0)
+    monkeypatch.setattr(polling, "EXIT_GRACE_S", 0)
 
 
 @dataclass
 class Member:
     node: Node
     running: bool = True
-    is_awake: bool = True
+    is_active: bool = True
 
 
 class Cluster:
@@ -46,7 +46,7 @@ class Cluster:
         own = {name: staticmethod(it) if callable(it) else it for name, it in methods.items()}
         self.guarded = GuardedSystem(type("Mine", (Replicated,), {"connect": None, **own})())
         ticks = itertools.count(step=SECOND)
-        self.polling = Polling(self.guarded, lambda: Nanos(next(ticks)))
+        self.polling = Poller(self.guarded, lambda: Nanos(next(ticks)))
         self.polls: list[NodePoll] = []
         self.polling.on_poll = self.polls.append
         nodes = (Node(name=name, ports={}, directory=Path()) for name in ("n0", "n1"))
@@ -90,11 +90,11 @@ async def test_log_is_read_between_two_statuses_and_stored_as_a_difference(log: 
         await until(lambda: sum(isinstance(it, LogPoll) for it in cluster.of("n0")) >= 2)
     polls = cluster.of("n0")
     assert list(map(type, polls[:3])) == [StatusPoll, LogPoll, StatusPoll]
-    assert all(a.asked < a.answered < b.asked for a, b in itertools.pairwise(polls))
+    assert all(a.requested < a.answered < b.requested for a, b in itertools.pairwise(polls))
     first, second, *_ = (poll for poll in polls if isinstance(poll, LogPoll))
     assert first.log(()) == [LogEntry(5, 1, "61"), LogEntry(6, 2, "62")]
     assert (second.kept, second.added) == ((5, 7), ())
-    assert list(cluster.polling.complaints()) == []
+    assert list(cluster.polling.warnings()) == []
 
 
 @pytest.mark.parametrize("is_async", [False, True])
@@ -130,7 +130,7 @@ async def test_status_generator_lasts_until_an_error_or_the_end_of_the_node(is_a
 async def test_hanging_node_holds_up_nobody_and_only_a_few_threads(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(polling, "QUESTION_MAX_S", 0.01)
+    monkeypatch.setattr(polling, "QUERY_TIMEOUT_S", 0.01)
     release, hanging = threading.Event(), list[Node]()
 
     def status(node: Node) -> Status:
@@ -141,50 +141,52 @@ async def test_hanging_node_holds_up_nobody_and_only_a_few_threads(
 
     try:
         async with polled(status=status) as cluster:
-            await until(lambda: len(hanging) >= HANGING_MAX)
+            await until(lambda: len(hanging) >= PENDING_CALLS_MAX)
             so_far = len(cluster.polls)
             await until(lambda: len(cluster.polls) > so_far + 30)
-            (complaint,) = cluster.polling.complaints()
+            (complaint,) = cluster.polling.warnings()
     finally:
         release.set()
-    assert len(hanging) == HANGING_MAX
+    assert len(hanging) == PENDING_CALLS_MAX
     assert "status() hangs for n0" in complaint
 
 
 async def test_answer_that_outlasts_a_restart_is_dropped() -> None:
-    asked, release = threading.Event(), threading.Event()
+    requested, release = threading.Event(), threading.Event()
 
     def status(node: Node) -> Status | None:
-        if node.name == "n0" and not asked.is_set():
-            asked.set()
+        if node.name == "n0" and not requested.is_set():
+            requested.set()
             release.wait()
             return Status(term=1)
         return Status(term=2)
 
     try:
         async with polled(status=status) as cluster:
-            await until(asked.is_set)
+            await until(requested.is_set)
             cluster.polling.end("n0")
             cluster.polling.begin(cluster.members[0])
             release.set()
             await until(lambda: len(cluster.of("n0")) > 3)
     finally:
         release.set()
-    seen = {(poll.life, poll.status) for poll in cluster.of("n0") if isinstance(poll, StatusPoll)}
+    seen = {
+        (poll.incarnation, poll.status) for poll in cluster.of("n0") if isinstance(poll, StatusPoll)
+    }
     assert seen == {(2, Status(term=2))}
 
 
 async def test_leader_is_the_waking_node_that_leads_the_highest_term() -> None:
     async with polled(status=lambda at: Status(term=int(at.name[1]), role="Primary")) as cluster:
         await until(lambda: cluster.polling.leader() == "n1" and cluster.of("n0"))
-        cluster.members[1].is_awake = False
+        cluster.members[1].is_active = False
         assert cluster.polling.leader() == "n0"
 
 
 async def test_nodes_that_differ_after_a_run_are_polled_until_their_stall_ends(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(polling, "RESTING_MAX_NS", 10**9 * SECOND)
+    monkeypatch.setattr(polling, "FINAL_POLLING_MAX_NS", 10**9 * SECOND)
     digests = {"n0": "whole", "n1": "half"}
     async with polled(
         status=lambda at: Status(applied_index=1, digest=digests[at.name])
@@ -204,10 +206,10 @@ async def test_error_of_the_driver_is_no_answer_and_is_told() -> None:
         raise ConnectionRefusedError("closed")
 
     async with polled(status=status, log="the name of an option") as cluster:
-        await until(lambda: "Refused" in "".join(cluster.polling.complaints()))
-    (complaint,) = cluster.polling.complaints()
+        await until(lambda: "Refused" in "".join(cluster.polling.warnings()))
+    (complaint,) = cluster.polling.warnings()
     assert "status() never answered" in complaint
-    assert (cluster.polls, cluster.guarded.wrong) == ([], None)
+    assert (cluster.polls, cluster.guarded.user_error) == ([], None)
 
 
 @pytest.mark.parametrize(
@@ -224,9 +226,9 @@ async def test_mistake_names_its_line_and_prevents_a_verdict(
 ) -> None:
     async with polled(**{method: answer}) as cluster:
         cluster.guarded.has_answered = True
-        await until(lambda: cluster.guarded.wrong)
+        await until(lambda: cluster.guarded.user_error)
     with pytest.raises(UserCodeFailed, match=rf"{method}\(\).*{problem}.*{HERE}:\d+"):
-        cluster.guarded.check()
+        cluster.guarded.raise_user_error()
 
 
 async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:
@@ -240,4 +242,4 @@ async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:
     loop = asyncio.get_running_loop()
     async with polled(status=status) as cluster:
         await cluster.polling.catch_up()
-    assert cluster.guarded.wrong is None
+    assert cluster.guarded.user_error is None

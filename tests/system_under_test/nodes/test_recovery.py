@@ -74,7 +74,7 @@ async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
 
     async with LiveSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
         assert await system.nodes.leader() is None
-        assert "the nodes are n0" in str(system.guarded.wrong)
+        assert "the nodes are n0" in str(system.guarded.user_error)
 
 
 class Scripted(Recovering):
@@ -114,9 +114,9 @@ async def test_the_end_of_a_fault_says_if_the_node_died_while_starting(tmp_path:
     scripted, kill = Scripted(LISTENS), Kill(All())
     scripted.refusals_left = 0
     async with LiveSystem(scripted, 1, tmp_path, random.Random(1)) as system:
-        await kill.do(system.names, system.parts)
-        assert (await kill.undo(system.names, system.parts)).words == "restarted n0"
-        await kill.do(system.names, system.parts)
+        await kill.inject(system.names, system.parts)
+        assert (await kill.undo(system.names, system.parts)).description == "restarted n0"
+        await kill.inject(system.names, system.parts)
         scripted.script = LISTENS.replace("while True", "for _ in range(3)")
         scripted.refusals_left = 1_000_000
-        assert (await kill.undo(system.names, system.parts)).words == "n0 died while starting"
+        assert (await kill.undo(system.names, system.parts)).description == "n0 died while starting"

@@ -6,12 +6,12 @@ import pwd
 
 import pytest
 
-from hearsay.system_under_test.processes.users import as_user
+from hearsay.system_under_test.processes.users import subprocess_user_args
 
 
 def test_another_user_gets_none_of_our_directories(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/ours")
     monkeypatch.setenv("TMPDIR", "/ours/tmp")
-    environment = as_user("nobody")["env"]
+    environment = subprocess_user_args("nobody")["env"]
     assert environment["HOME"] == pwd.getpwnam("nobody").pw_dir
     assert environment["TMPDIR"] == ""

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import UNIDENTIFIED
-from hearsay.nemesis.links.proxy.peers import Openers
+from hearsay.nemesis.links.proxy.peers import CallerLookup
 
 pytestmark = pytest.mark.live
 
@@ -34,7 +34,7 @@ def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
             subprocess.Popen(command, stdin=subprocess.PIPE) as node,
             subprocess.Popen(command, stdin=subprocess.PIPE) as other,
         ):
-            openers = Openers(lambda: {"n0": node.pid, "n1": other.pid})
+            openers = CallerLookup(lambda: {"n0": node.pid, "n1": other.pid})
             accepted = [server.accept()[0] for _ in range(2)]
             assert sorted(map(openers, accepted)) == ["n0", "n1"]
             with socket.create_connection(("127.0.0.1", port)) as ours:
@@ -61,7 +61,7 @@ def test_a_socket_that_is_closed_during_the_search_is_not_taken_for_a_clients(
     with socket.create_server(("127.0.0.1", 0)) as server:
         command = [sys.executable, "-c", DIALS, str(server.getsockname()[1])]
         with subprocess.Popen(command, stdin=subprocess.PIPE) as caller, server.accept()[0] as end:
-            assert Openers(roots)(end) == opener
+            assert CallerLookup(roots)(end) == opener
 
 
 def test_one_look_at_a_node_serves_a_burst_of_connections(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,7 +77,7 @@ def test_one_look_at_a_node_serves_a_burst_of_connections(monkeypatch: pytest.Mo
             server.accept()[0] as first,
             server.accept()[0] as second,
         ):
-            openers = Openers(lambda: {"n0": node.pid})
+            openers = CallerLookup(lambda: {"n0": node.pid})
             assert openers(first) == "n0"
-            monkeypatch.setattr(f"{Openers.__module__}.sockets_of", lambda _: set())
+            monkeypatch.setattr(f"{CallerLookup.__module__}.sockets_of", lambda _: set())
             assert openers(second) == "n0"

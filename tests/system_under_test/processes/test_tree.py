@@ -13,15 +13,15 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.errors import OutOfControl
+from hearsay.system_under_test.processes.errors import ProcessControlError
 from hearsay.system_under_test.processes.tree import TreeProcess
 
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
 FAMILY = """
 import os, signal, sys
-from hearsay.system_under_test.processes.own import adopt_orphans
+from hearsay.system_under_test.processes.own import become_subreaper
 
-adopt_orphans()
+become_subreaper()
 ready, told = os.pipe()
 if os.fork() == 0:
     os.setsid()
@@ -47,11 +47,11 @@ def family() -> Iterator[subprocess.Popen[str]]:
     with subprocess.Popen([sys.executable, "-c", FAMILY], stdout=subprocess.PIPE, text=True) as one:
         assert one.stdout is not None
         assert one.stdout.readline() == "ready\n"
-        members = tree.living(one.pid)
+        members = tree.list_tree(one.pid)
         try:
             yield one
         finally:
-            tree.end(members)
+            tree.kill_all(members)
 
 
 def states(members: tuple[TreeProcess, ...]) -> set[str]:
@@ -64,35 +64,35 @@ def states(members: tuple[TreeProcess, ...]) -> set[str]:
 
 def test_a_tree_is_found_whole_and_stops_and_goes_on_together() -> None:
     with family() as parent:
-        members = tree.living(parent.pid)
+        members = tree.list_tree(parent.pid)
         assert len(members) == 3
         assert members[0].pid == parent.pid
         assert tree.stop(parent.pid) == members
         assert states(members) == {"T"}
-        tree.send(members, signal.SIGCONT)
+        tree.send_signal(members, signal.SIGCONT)
         assert "T" not in states(members)
 
 
 def test_nobody_survives_the_death_of_a_tree() -> None:
     with family() as parent:
-        members = tree.living(parent.pid)
+        members = tree.list_tree(parent.pid)
         tree.kill(parent.pid)
         assert parent.wait() == -signal.SIGKILL
         for member in members[1:]:
-            assert tree.living(member.pid) == ()
+            assert tree.list_tree(member.pid) == ()
 
 
 def test_a_process_that_has_ended_has_no_tree_and_its_number_is_not_signalled() -> None:
     with family() as parent:
         tree.kill(parent.pid)
-        assert tree.living(parent.pid) == ()
+        assert tree.list_tree(parent.pid) == ()
         assert tree.stop(parent.pid) == ()
     # The start time does not match, as if the PID had been reused, so no signal may be sent.
-    tree.send([TreeProcess(os.getpid(), started=0)], signal.SIGKILL)
+    tree.send_signal([TreeProcess(os.getpid(), start_ticks=0)], signal.SIGKILL)
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may signal everybody")
 def test_a_process_that_is_not_ours_is_an_error_that_names_it() -> None:
-    (init,) = tree.living(1)[:1]
-    with pytest.raises(OutOfControl, match="SIGCONT to process 1 "):
-        tree.send([init], signal.SIGCONT)
+    (init,) = tree.list_tree(1)[:1]
+    with pytest.raises(ProcessControlError, match="SIGCONT to process 1 "):
+        tree.send_signal([init], signal.SIGCONT)

@@ -1,10 +1,10 @@
 from __future__ import annotations
 
-from hearsay.system_under_test.user_code.broken_client import FIRST_CALLS, FirstCalls
+from hearsay.system_under_test.user_code.broken_client import FIRST_CALLS, BrokenClientDetector
 
 
 def test_a_client_is_wrong_if_all_its_first_calls_end_by_a_mistake() -> None:
-    first = FirstCalls()
+    first = BrokenClientDetector()
     for number in range(FIRST_CALLS):
         assert first.problem() is None
         first.record_end(f"TypeError {number}")
@@ -14,7 +14,7 @@ def test_a_client_is_wrong_if_all_its_first_calls_end_by_a_mistake() -> None:
 
 
 def test_one_other_end_is_enough_to_acquit_it_for_good() -> None:
-    first = FirstCalls()
+    first = BrokenClientDetector()
     first.record_end("TypeError")
     first.record_end(None)
     for _ in range(2 * FIRST_CALLS):
@@ -23,14 +23,14 @@ def test_one_other_end_is_enough_to_acquit_it_for_good() -> None:
 
 
 def test_in_a_short_run_fewer_calls_must_do() -> None:
-    first = FirstCalls()
+    first = BrokenClientDetector()
     assert first.problem(at_least=1) is None
     first.record_end("TypeError")
     assert first.problem(at_least=1) is not None
 
 
 def test_a_client_that_knows_none_of_the_calls_needs_another_workload() -> None:
-    first = FirstCalls()
+    first = BrokenClientDetector()
     for _ in range(FIRST_CALLS):
         first.record_end("NotImplementedError: Dequeue(key='x')")
     problem = first.problem()

@@ -155,7 +155,7 @@ async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_do
     async with guarded(StandIn(call=raising(error))) as system:
         outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert outcome == Indeterminate(f"{type(error).__name__}: no")
-        assert system.wrong is None
+        assert system.user_error is None
 
 
 async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
@@ -209,7 +209,7 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
         await asyncio.wait([blocked])
         release.set()
         await one.close()
-        assert system.wrong is None
+        assert system.user_error is None
 
 
 @pytest.mark.parametrize("blocked", [{0}, {3}, {7}, {1, 2, 3, 4, 5, 6, 7}])
@@ -254,7 +254,7 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
         outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert isinstance(outcome, Indeterminate)
         assert said in outcome.reason
-        assert said in str(system.wrong)
+        assert said in str(system.user_error)
 
 
 TWO_READS = Txn("", (Read("x"), Write("x", 1), Read("y")))
@@ -288,7 +288,7 @@ async def test_values_in_one_tuple_get_the_right_spelling(
         await client.call(before)
         assert await client.call(call) == Ok(*values)
         assert isinstance(await client.call(call), Indeterminate)
-        assert f"write {Ok(*values)}" in str(system.wrong)
+        assert f"write {Ok(*values)}" in str(system.user_error)
 
 
 @pytest.mark.parametrize("is_declared", [True, False])
@@ -305,7 +305,7 @@ async def test_a_short_list_is_an_answer(elements: list[int], *, is_declared: bo
 async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
     async with guarded(StandIn(call=lambda: Ok(True))) as system:
         await GuardedClient(system, NODE, ()).call(CompareAndSet("x", 1, 2))
-        assert "return the value that was there" in str(system.wrong)
+        assert "return the value that was there" in str(system.user_error)
 
 
 @pytest.mark.parametrize("value", [b"1", "12", 12.0, {"a": [1]}, {1}])
@@ -330,14 +330,14 @@ async def test_a_list_that_was_read_is_as_good_as_a_tuple() -> None:
 async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -> None:
     heard: list[str] = []
     async with guarded(StandIn(call=raising(AttributeError("'Client' has no 'ask'")))) as system:
-        system.on_wrong = heard.append
+        system.on_user_error = heard.append
         for number in range(FIRST_CALLS):
-            assert system.wrong is None, number
+            assert system.user_error is None, number
             await GuardedClient(system, NODE, ()).call(Write("x", 1))
-    assert heard == [system.wrong]
+    assert heard == [system.user_error]
     assert "AttributeError: 'Client' has no 'ask'" in heard[0]
     with pytest.raises(UserCodeFailed, match=HERE):
-        system.check()
+        system.raise_user_error()
 
 
 @pytest.mark.parametrize("error", [FromLibrary("no leader"), TimeoutError(), EOFError()], ids=repr)
@@ -345,7 +345,7 @@ async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Except
     async with guarded(StandIn(call=raising(error))) as system:
         for _ in range(2 * FIRST_CALLS):
             await GuardedClient(system, NODE, ()).call(Write("x", 1))
-    assert system.wrong is None
+    assert system.user_error is None
 
 
 @pytest.mark.parametrize(
@@ -362,7 +362,7 @@ async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Except
 async def test_a_command_that_is_none_is_bad_input(
     monkeypatch: pytest.MonkeyPatch, command: Callable[[], object], said: str
 ) -> None:
-    monkeypatch.setattr(guarded_system, "COMMAND_MAX_S", 0.1)
+    monkeypatch.setattr(guarded_system, "COMMAND_TIMEOUT_S", 0.1)
     async with guarded(StandIn(command=command)) as system:
         with pytest.raises(UserCodeFailed) as failed:
             await system.command(NODE, ())
@@ -373,10 +373,10 @@ async def test_a_command_that_is_none_is_bad_input(
 async def test_several_programs_run_side_by_side_and_the_first_ends_the_node() -> None:
     programs = [["sh", "-c", "exit 7"], ["echo", "it's $one word"], ("echo", 2)]
     async with guarded(StandIn(command=lambda: programs)) as system:
-        words = map(str, (await system.command(NODE, ())).words)
+        words = map(str, (await system.command(NODE, ())).argv)
     process = await asyncio.create_subprocess_exec(*words, stdout=asyncio.subprocess.PIPE)
-    said, _ = await process.communicate()
-    assert (process.returncode, sorted(said.splitlines())) == (7, [b"2", b"it's $one word"])
+    message, _ = await process.communicate()
+    assert (process.returncode, sorted(message.splitlines())) == (7, [b"2", b"it's $one word"])
 
 
 async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
@@ -384,12 +384,12 @@ async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
     async with guarded(StandIn(leader=no, unsettled=no, ready=no)) as system:
         assert await system.leader([]) is None
         assert (await system.unsettled([])).reason == "FromLibrary: no leader"
-        assert await system.unready(NODE) == "FromLibrary: no leader"
-        assert system.wrong is None
+        assert await system.not_ready_reason(NODE) == "FromLibrary: no leader"
+        assert system.user_error is None
     async with guarded(StandIn(ready=lambda: None)) as system:
-        assert await system.unready(NODE) is None
+        assert await system.not_ready_reason(NODE) is None
     async with guarded(StandIn(ready=lambda: False)) as system:
-        assert await system.unready(NODE) == "ready() returned False"
+        assert await system.not_ready_reason(NODE) == "ready() returned False"
 
 
 @pytest.mark.parametrize("hook", ["leader", "unsettled"])
@@ -401,7 +401,7 @@ async def test_a_mistake_in_answering_a_question_is_blamed_on_the_system(hook: s
             else:
                 with pytest.raises(UserCodeFailed, match="unsettled"):
                     await system.unsettled([])
-            assert system.wrong is not None
+            assert system.user_error is not None
 
 
 async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_from_rest() -> None:
@@ -409,18 +409,18 @@ async def test_a_node_that_cannot_be_reached_leads_nobody_and_keeps_a_system_fro
     async with guarded(StandIn(leader=refused, unsettled=refused)) as system:
         assert await system.leader([]) is None
         assert "n1 is down" in ((await system.unsettled([])).reason or "")
-        assert system.wrong is None
+        assert system.user_error is None
 
 
 async def test_a_client_that_does_not_want_to_close_is_left_alone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(guarded_client, "CLOSE_MAX_S", 0.1)
+    monkeypatch.setattr(guarded_client, "CLOSE_TIMEOUT_S", 0.1)
     async with guarded(StandIn(close=disobeying)) as system:
         client = GuardedClient(system, NODE, ())
         assert await client.call(Read("x")) == Ok(1)
         await client.close()
-        assert system.wrong is None
+        assert system.user_error is None
 
 
 async def test_whoever_gives_up_a_call_need_not_wait_for_it() -> None:
@@ -535,14 +535,14 @@ async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_block
 
     wrong = asyncio.get_running_loop().create_future()
     async with guarded(StandIn(call=spin)) as system:
-        system.on_wrong = wrong.set_result
+        system.on_user_error = wrong.set_result
         call = asyncio.create_task(GuardedClient(system, NODE, ()).call(Read("x")))
         async with asyncio.timeout(60):
-            said = await wrong
+            message = await wrong
         release = True
         assert await call == Ok(1)
-    assert f"{HERE}:" in said
-    assert "in spin" in said
+    assert f"{HERE}:" in message
+    assert "in spin" in message
 
 
 async def test_tasks_of_theirs_may_raise_what_ends_an_event_loop() -> None:
@@ -573,7 +573,7 @@ async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
         user_system.hooks["call"] = raising(TypeError("x"))
         for _ in range(FIRST_CALLS):
             await client.call(Read("x"))
-        assert system.wrong is not None
+        assert system.user_error is not None
 
 
 @pytest.mark.parametrize(("said", "shown"), [("n1", "n1"), ("n7", "n0"), ([], "n0")])
@@ -582,9 +582,9 @@ async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: 
     vars(user_system)["asked"] = said
     async with guarded(user_system) as system:
         client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}), ())
-        assert client.asked == "n0"
+        assert client.last_node == "n0"
         await client.call(Read("x"))
-        assert client.asked == shown
+        assert client.last_node == shown
 
 
 def test_warnings_of_drivers_stay_off_the_console(

@@ -40,7 +40,7 @@ from hearsay.workloads.generators.combinators import (
     Sleep,
     UntilOk,
 )
-from hearsay.workloads.generators.rng import Draws, draw
+from hearsay.workloads.generators.rng import RngState, next_random
 from tests.hearsay.virtual_run import answer
 from tests.workloads.generators.simulation import Answer, SimulatedCall, simulate
 
@@ -73,7 +73,7 @@ def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator
     if depth == 0:
         return Calls(map(Read, draw_(st.lists(st.sampled_from(keys), min_size=1, max_size=5))))
     inner = generators(depth=depth - 1, keys=keys)
-    draws = Draws(draw_(st.integers(0, 99)))
+    draws = RngState(draw_(st.integers(0, 99)))
     match draw_(st.integers(0, 11)):
         case 0:
             return Limit(draw_(st.integers(0, 9)), draw_(inner))
@@ -172,14 +172,14 @@ def test_nothing_is_called_at_the_time_limit_or_later(latency: int) -> None:
 
 
 def test_a_time_limit_ends_a_wait() -> None:
-    never = Stagger(Nanos(10**15), Draws(1), READS, due=Nanos(10**15))
+    never = Stagger(Nanos(10**15), RngState(1), READS, due=Nanos(10**15))
     step, _ = TimeLimit(Nanos(SECOND), never).next(Context(Nanos(7), (ProcessId(0),), 1))
     assert step == Pending(Nanos(SECOND + 7))
 
 
 @given(interval=st.integers(1_000, SECOND), seed=st.integers(0, 2**64 - 1))
 def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int) -> None:
-    staggered = Stagger(Nanos(interval), Draws(seed), READS)
+    staggered = Stagger(Nanos(interval), RngState(seed), READS)
     done = run(TimeLimit(Nanos(1_000 * interval), staggered), takes(interval // 10))
     # With 1,000 uniform gaps, a tolerance of 100 calls is about five standard deviations.
     assert 900 <= len(done) <= 1100
@@ -188,7 +188,7 @@ def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int)
 
 
 def test_stagger_makes_up_for_late_questions_but_not_for_a_long_stall() -> None:
-    staggered: Generator = Stagger(Nanos(10 * MS), Draws(1), READS)
+    staggered: Generator = Stagger(Nanos(10 * MS), RngState(1), READS)
     for now in (0, SECOND):
         made = 0
         while True:
@@ -202,7 +202,7 @@ def test_stagger_makes_up_for_late_questions_but_not_for_a_long_stall() -> None:
 
 @pytest.mark.parametrize(("burst", "overlapping"), [(1, 0.0), (5, 0.8)])
 def test_bursts_make_quick_calls_overlap_at_the_same_rate(burst: int, overlapping: float) -> None:
-    staggered = Stagger(Nanos(10 * MS), Draws(1), READS, burst=burst)
+    staggered = Stagger(Nanos(10 * MS), RngState(1), READS, burst=burst)
     done = run(TimeLimit(Nanos(15 * SECOND), staggered), takes(1_000), 30)
     assert len(done) == pytest.approx(1_500, rel=0.15)
     overlaps = sum(b.invoked < a.invoked + 1_000 for a, b in pairwise(done))
@@ -210,10 +210,10 @@ def test_bursts_make_quick_calls_overlap_at_the_same_rate(burst: int, overlappin
 
 
 def test_a_mixture_is_even_and_outlives_its_parts() -> None:
-    mixed = Mix((Limit(20, READS), Repeat(once(Read("y")))), Draws(4))
+    mixed = Mix((Limit(20, READS), Repeat(once(Read("y")))), RngState(4))
     done = run(Limit(400, mixed), takes(MS), 1)
     assert Counter(one.call.key for one in done) == {"x": 20, "y": 380}
-    even = run(Limit(1_000, Mix((READS, Repeat(once(Read("y")))), Draws(4))), takes(MS), 1)
+    even = run(Limit(1_000, Mix((READS, Repeat(once(Read("y")))), RngState(4))), takes(MS), 1)
     assert 430 < Counter(one.call.key for one in even)["x"] < 570
 
 
@@ -310,15 +310,15 @@ def test_until_ok_goes_on_until_an_answer() -> None:
 
 
 def test_the_longest_idle_process_calls_next() -> None:
-    done = run(Limit(9, Stagger(Nanos(100 * MS), Draws(2), READS)), takes(1), 3)
+    done = run(Limit(9, Stagger(Nanos(100 * MS), RngState(2), READS)), takes(1), 3)
     assert [one.process for one in done] == [0, 1, 2] * 3
 
 
 def test_splitmix64_draws_what_the_reference_draws() -> None:
     # These are the first outputs for seed 1234567, as published with the reference code.
-    draws, numbers = Draws(1234567), []
+    draws, numbers = RngState(1234567), []
     for _ in range(5):
-        number, draws = draw(draws)
+        number, draws = next_random(draws)
         numbers.append(number)
     assert numbers == [
         6457827717110365317,
@@ -332,7 +332,7 @@ def test_splitmix64_draws_what_the_reference_draws() -> None:
 def test_a_long_simulation_is_a_function_of_its_seeds() -> None:
     def simulated() -> list[SimulatedCall]:
         register = WORKLOADS["register"].generator(random.Random(1))
-        staggered = Limit(5_000, Stagger(Nanos(10 * MS), Draws(1), register))
+        staggered = Limit(5_000, Stagger(Nanos(10 * MS), RngState(1), register))
         return simulate(staggered, concurrency=10, answer=takes(40 * MS))
 
     done = simulated()

@@ -1,4 +1,4 @@
-"""Tests of ``redrawn``, which reseeds an existing generator so that it makes different calls."""
+"""Tests of ``reseed``, which reseeds an existing generator so that it makes different calls."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hearsay.base.names import MS, Nanos
 from hearsay.histories.call import Call, Failed, Outcome
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.generators.rng import redrawn
+from hearsay.workloads.generators.rng import reseed
 from tests.workloads.generators.simulation import simulate
 
 
@@ -28,4 +28,4 @@ def calls(generator: Generator) -> list[Call]:
 def test_a_workload_that_draws_its_calls_makes_others_when_it_is_redrawn(name: str) -> None:
     one, other = (WORKLOADS[name].generator(random.Random(seed)) for seed in (1, 2))
     draws = calls(one) != calls(other)
-    assert (calls(redrawn(one, random.Random(3))) != calls(one)) == draws
+    assert (calls(reseed(one, random.Random(3))) != calls(one)) == draws

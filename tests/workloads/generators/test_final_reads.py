@@ -8,7 +8,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Pending
-from hearsay.workloads.generators.final_reads import LATEST, ROUNDS_MAX, read_all, sample_order
+from hearsay.workloads.generators.final_reads import RECENT_KEYS, ROUNDS_MAX, read_all, sample_order
 
 NODES, WORKERS = 3, 7
 READS = tuple(Read(f"k{number}") for number in range(50))
@@ -36,7 +36,7 @@ def made(generator: Generator, answer: Answer) -> list[tuple[int, Call, Outcome]
 def test_every_key_is_read_at_every_node_and_old_keys_only_once() -> None:
     calls = made(read_all(READS), lambda *_: Ok(1))
     assert {call[:2] for call in calls} == {(node, r) for node in range(NODES) for r in READS}
-    assert len(calls) == LATEST * WORKERS + (len(READS) - LATEST) * NODES
+    assert len(calls) == RECENT_KEYS * WORKERS + (len(READS) - RECENT_KEYS) * NODES
 
 
 def test_reads_that_are_cut_off_early_cover_the_whole_run() -> None:

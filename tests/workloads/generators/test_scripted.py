@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Ok, Read, Write
-from hearsay.histories.cluster.event import Completed, Invoked, Opened
+from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Invoke, Pending
 from hearsay.workloads.generators.scripted import Scripted, ScriptedCall, script_of
@@ -45,7 +45,7 @@ def test_a_busy_worker_makes_its_call_as_soon_as_it_is_free_and_holds_up_nobody(
 def test_the_script_of_a_journal_names_workers_and_leaves_out_answers() -> None:
     call = Write("k", 1)
     events = (
-        Opened(),
+        JournalHeader(),
         Invoked(time=Nanos(3), op=0, process=ProcessId(5), call=call),
         Completed(time=Nanos(4), op=0, process=ProcessId(5), outcome=Ok()),
     )

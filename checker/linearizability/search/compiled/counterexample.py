@@ -19,21 +19,21 @@ class CompiledCounterexample(NotLinearizable):
         row: The op's position in ``Operations``.  All rows here are such positions.
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
-        ends: A pair for each possible state at that point: the state's number, and the rows of a
+        dead_ends: A pair for each possible state at that point: the state's number, and the rows of a
             linearization that leads to it (empty unless the search recorded it).
-        within: The rows and ops of a time interval that has no linearization from any initial
+        excerpt: The rows and ops of a time interval that has no linearization from any initial
             value, if the violation was found that way.
-        all_ends: True if ``ends`` has all states that were possible.
+        has_all_dead_ends: True if ``dead_ends`` has all states that were possible.
     """
 
     row: int
     returned: int
     configurations: int
-    ends: tuple[tuple[int, tuple[int, ...]], ...]
-    within: tuple[Int64s, Operations] | None = None
-    all_ends: bool = True
+    dead_ends: tuple[tuple[int, tuple[int, ...]], ...]
+    excerpt: tuple[Int64s, Operations] | None = None
+    has_all_dead_ends: bool = True
 
 
-def ended_before(operations: Operations, row: int) -> int:
+def count_completed_before(operations: Operations, row: int) -> int:
     """Return the number of ops that completed before the op with index ``row`` did."""
     return int(np.count_nonzero(operations.completed < operations.completed[row]))

@@ -13,18 +13,18 @@ from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
-    ASK,
     COUNTER,
+    LOOKUP,
     REGISTER,
     TABLE,
 )
 from hearsay.checker.linearizability.search.compiled.rows import mix
-from hearsay.checker.model import Inconsistent, Model, State, SumModel, has_sums, has_values
+from hearsay.checker.model import Inconsistent, Model, State, SumModel, is_sum_model, is_value_model
 from hearsay.checker.models.locks import Mutex
 from hearsay.checker.models.sets import SetModel
 from hearsay.histories.call import (
     Call,
-    Micro,
+    MicroOp,
     Ok,
     Txn,
     Value,
@@ -39,9 +39,9 @@ from hearsay.histories.columns import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.values import identity
+from hearsay.histories.values import value_key
 
-_SHIFT: Final = 2**50
+_COUNTER_OFFSET: Final = 2**50
 """An offset that keeps a counter's values positive, since negative states are error codes."""
 _CODES_MAX: Final = 2**31
 """A guard against overflow in ``_kinds``, which packs the fields of each op into one int64.
@@ -55,7 +55,7 @@ _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
 """Functions at this index of ``FUNCTIONS`` or later have more data than ``Columns`` can hold."""
 
 
-class Steps(Generic[State]):
+class StepCache(Generic[State]):
     """The step function of a model, with states numbered in the order in which they are found."""
 
     def __init__(self, model: Model[State], kinds: Sequence[Op]) -> None:
@@ -67,16 +67,16 @@ class Steps(Generic[State]):
         self._kinds = kinds
         self.states: list[State] = [model.initial]
         self._numbers: dict[State, int] = {model.initial: 0}
-        self._known: dict[tuple[int, int], int] = {}
+        self._cache: dict[tuple[int, int], int] = {}
 
     def __call__(self, state: int, kind: int) -> int:
         """Return the state after an op of this kind, or -1 if its answer does not fit."""
-        known = self._known.get((state, kind))
+        known = self._cache.get((state, kind))
         if known is None:
-            known = self._known[state, kind] = self._stepped(state, kind)
+            known = self._cache[state, kind] = self._compute(state, kind)
         return known
 
-    def _stepped(self, state: int, kind: int) -> int:
+    def _compute(self, state: int, kind: int) -> int:
         op = self._kinds[kind]
         after = self._model.step(self.states[state], op.call, answer_of(op))
         if isinstance(after, Inconsistent):
@@ -103,11 +103,11 @@ class Encoded(Generic[State]):
     operations: Operations
     rows: Int64s
     states: Sequence[Any] | None
-    steps: Steps[State] | None
+    steps: StepCache[State] | None
 
     def state(self, number: int) -> Any:
         """Return the model's state with this number."""
-        return number - _SHIFT if self.states is None else self.states[number]
+        return number - _COUNTER_OFFSET if self.states is None else self.states[number]
 
 
 def encode(
@@ -115,52 +115,54 @@ def encode(
     model: Model[State],
     columns: Columns | None = None,
     *,
-    apart: bool = True,
+    per_element: bool = True,
 ) -> Encoded[State]:
     """Encode one object's operations as numbers; pass ``columns`` if they are already computed.
 
-    If ``apart`` is true, a set's ops may be labelled by element, for one search per element.
+    If ``per_element`` is true, a set's ops may be labelled by element, for one search per element.
 
     Cost: O(n log n), and O(n) steps in Python if there are no columns yet.
     """
     if columns is None:
         columns = History(tuple(ops)).columns()
     rows = np.flatnonzero(columns.outcome != _FAILED)
-    exact: type = type(model)
-    apart = apart and exact is SetModel and not (columns.f[rows] == _READ).any()
+    model_type: type = type(model)
+    per_element = per_element and model_type is SetModel and not (columns.f[rows] == _READ).any()
     # Ignore the argument if it only names a mutex's owner, or an element that is judged by itself.
-    kind, first = _kinds(columns, rows, ops, by_argument=not apart and exact is not Mutex)
+    kind, first = _kinds(
+        columns, rows, ops, by_argument=not per_element and model_type is not Mutex
+    )
     examples = [ops[row] for row in rows[first].tolist()]
     answered = [(op.call, answer_of(op)) for op in examples]
     observes = [model.observes_only(*each) for each in answered]
     states: Sequence[Any] | None = None
-    steps: Steps[State] | None = None
-    bound = 0
-    known = precompute(examples, model, apart=apart)
-    sums = _sums(answered, model, len(ops)) if has_sums(model) else None
+    steps: StepCache[State] | None = None
+    value_count = 0
+    precomputed = precompute(examples, model, per_element=per_element)
+    sums = _encode_counter(answered, model, len(ops)) if is_sum_model(model) else None
     if sums is not None:
         mode, initial, pairs = COUNTER, *sums
-    elif has_values(model):
+    elif is_value_model(model):
         mode, initial = REGISTER, 0
         numbers: dict[Hashable, int] = {model.initial: 0}
         pairs = [
             (
-                _number(numbers, model.needs(*each)),
-                ANY if observer else _number(numbers, model.installs(*each)),
+                _intern(numbers, model.needs(*each)),
+                ANY if observer else _intern(numbers, model.installs(*each)),
             )
             for each, observer in zip(answered, observes, strict=True)
         ]
         states = list(numbers)
-        bound = len(numbers)
-    elif known is not None:
+        value_count = len(numbers)
+    elif precomputed is not None:
         mode = TABLE
-        initial = known.initial
-        pairs = known.pairs
-        states = known.states
+        initial = precomputed.initial
+        pairs = precomputed.pairs
+        states = precomputed.states
     else:
         mode, initial = TABLE, 0
-        pairs = [(ANY, ASK)] * len(examples)
-        steps = Steps(model, examples)
+        pairs = [(ANY, LOOKUP)] * len(examples)
+        steps = StepCache(model, examples)
         states = steps.states
     return Encoded(
         Operations(
@@ -174,10 +176,10 @@ def encode(
             observer=np.array(observes, dtype=np.uint8)[kind],
             need=np.array([need for need, _ in pairs], dtype=np.int64),
             put=np.array([put for _, put in pairs], dtype=np.int64),
-            asks=_asked(examples, columns),
-            values=bound,
-            steps=None if known is None else known.steps,
-            part=columns.argument[rows] if apart else None,
+            call_id=_call_ids(examples, columns),
+            value_count=value_count,
+            steps=None if precomputed is None else precomputed.steps,
+            object_id=columns.argument[rows] if per_element else None,
         ),
         rows,
         states,
@@ -185,7 +187,7 @@ def encode(
     )
 
 
-def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
+def _call_ids(examples: Sequence[Op], columns: Columns) -> Int32s:
     """Number the ops' calls, ignoring answers: "read -> 1", "write 2", "read -> 2" get 0, 1, 0.
 
     ``examples`` has one op for each distinct pair of call and answer. The numbers only serve to
@@ -193,30 +195,35 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
     """
     if not (columns.outcome > _FAILED).any():  # No operation is indeterminate.
         return np.arange(len(examples), dtype=np.int32)
-    asked: dict[Hashable, int] = {}
-    return np.array([asked.setdefault(_asks(op.call), len(asked)) for op in examples], np.int32)
+    ids: dict[Hashable, int] = {}
+    return np.array(
+        [ids.setdefault(_call_signature(op.call), len(ids)) for op in examples], np.int32
+    )
 
 
-def _sums(
+def _encode_counter(
     answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
 ) -> tuple[int, list[tuple[int, int]]] | None:
     """Encode a counter: return its initial value, and (value afterwards, amount added) per op.
 
-    "Add 2 -> 7" gives (7 + ``_SHIFT``, 2): all values are shifted to make them positive. An op that
+    "Add 2 -> 7" gives (7 + ``_COUNTER_OFFSET``, 2): all values are shifted to make them positive. An op that
     does not reveal the value gives (``ANY``, 2). Return None if an answer is not a possible value,
-    or if the counter could reach ``_SHIFT`` in size. ``count`` is the length of the history.
+    or if the counter could reach ``_COUNTER_OFFSET`` in size. ``count`` is the length of the history.
     """
-    first = model.first_sum
+    first = model.initial_sum
     pairs: list[tuple[int, int]] = []
     for call, answer in answered:
         amount = model.adds(call, answer)
         if amount is None:
             return None
         need, added = amount
-        if abs(first) + (count + 1) * abs(added) >= _SHIFT or abs(need or 0) >= _SHIFT:
+        if (
+            abs(first) + (count + 1) * abs(added) >= _COUNTER_OFFSET
+            or abs(need or 0) >= _COUNTER_OFFSET
+        ):
             return None
-        pairs.append((ANY if need is None else need + _SHIFT, added))
-    return first + _SHIFT, pairs
+        pairs.append((ANY if need is None else need + _COUNTER_OFFSET, added))
+    return first + _COUNTER_OFFSET, pairs
 
 
 def _kinds(
@@ -229,23 +236,23 @@ def _kinds(
     """
     if len(columns.keys) > 1 or (columns.f >= _BEYOND_COLUMNS).any():
         known: dict[Hashable, int] = {}
-        numbers = (known.setdefault(_does(ops[row]), len(known)) for row in rows.tolist())
+        numbers = (known.setdefault(_op_signature(ops[row]), len(known)) for row in rows.tolist())
         kind = np.fromiter(numbers, np.int32, rows.size)
         return kind, np.unique(kind, return_index=True)[1]
     compared = [columns.expected, columns.result]
     if by_argument:
         compared.append(columns.argument)
-    many = np.int64(len(columns.values) + 1)
+    radix = np.int64(len(columns.values) + 1)
     code: Int64s = columns.f[rows] * np.int64(2) + (columns.outcome[rows] == _OK)
     for column in compared:
-        code = code * many + column[rows] + 1
+        code = code * radix + column[rows] + 1
         if int(code.max(initial=0)) > _CODES_MAX:
-            code = _numbered(code)[0].astype(np.int64)
-    return _numbered(code)
+            code = _renumber(code)[0].astype(np.int64)
+    return _renumber(code)
 
 
 @jit
-def _numbered(codes: Int64s) -> tuple[Int32s, Int64s]:
+def _renumber(codes: Int64s) -> tuple[Int32s, Int64s]:
     """Replace the distinct ``codes`` by 0, 1, 2, ... in the order of their first occurrence.
 
     Return the renumbered array, and the index of each new number's first occurrence.
@@ -253,35 +260,35 @@ def _numbered(codes: Int64s) -> tuple[Int32s, Int64s]:
     size = 16
     while size < 2 * codes.size:
         size *= 2
-    places = np.full(size, -1, dtype=np.int32)  # A hash table from codes to their new numbers.
+    buckets = np.full(size, -1, dtype=np.int32)  # A hash table from codes to their new numbers.
     numbers = np.empty(codes.size, dtype=np.int32)
     first = np.empty(codes.size, dtype=np.int64)
     count = 0
-    for at, code in enumerate(codes):
-        place = mix(code) & (size - 1)
-        while places[place] >= 0 and codes[first[places[place]]] != code:
-            place = (place + 1) & (size - 1)
-        if places[place] < 0:
-            places[place], first[count] = count, at
+    for i, code in enumerate(codes):
+        bucket = mix(code) & (size - 1)
+        while buckets[bucket] >= 0 and codes[first[buckets[bucket]]] != code:
+            bucket = (bucket + 1) & (size - 1)
+        if buckets[bucket] < 0:
+            buckets[bucket], first[count] = count, i
             count += 1
-        numbers[at] = places[place]
+        numbers[i] = buckets[bucket]
     return numbers, first[:count]
 
 
-def _number(numbers: dict[Hashable, int], value: Hashable | None) -> int:
+def _intern(numbers: dict[Hashable, int], value: Hashable | None) -> int:
     return ANY if value is None else numbers.setdefault(value, len(numbers))
 
 
-def _does(op: Op) -> Hashable:
+def _op_signature(op: Op) -> Hashable:
     answer = None if not isinstance(op.outcome, Ok) else _identity(op.outcome.values)
-    return _asks(op.call), answer
+    return _call_signature(op.call), answer
 
 
-def _asks(call: Call | Micro) -> Hashable:
+def _call_signature(call: Call | MicroOp) -> Hashable:
     if isinstance(call, Txn):
-        return call.key, tuple(_asks(micro) for micro in call.micro)
-    return type(call), *map(identity, fields_of(call).values())
+        return call.key, tuple(_call_signature(micro) for micro in call.micro)
+    return type(call), *map(value_key, fields_of(call).values())
 
 
 def _identity(values: tuple[Value, ...]) -> Hashable:
-    return tuple(identity(value) for value in values)
+    return tuple(value_key(value) for value in values)

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import bare_inner_jit
+from hearsay.checker.kernels.jit import noalloc_inner_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     GOAL,
-    HIDING,
     MUTATORS,
-    PASSED,
+    PENDING,
     REGISTER,
     TIED,
+    UNREAD,
     Memory,
     Problem,
     Window,
@@ -27,24 +27,24 @@ from hearsay.checker.linearizability.search.compiled.rows import (
     bit_of,
     copy,
     insert,
-    lowest,
+    lowest_bit,
     step,
 )
 from hearsay.histories.columns import Int64s
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
     """Return whether the op in ``slot`` need not wait for the previous op of its process.
 
-    It must wait until that op (``Problem.after``) has taken effect in the configuration ``row``. A
+    It must wait until that op (``Problem.predecessor``) has taken effect in the configuration ``row``. A
     *slot* is the bit position of an op in flight.
     """
-    before = np.int64(problem.after[window.slot_op[slot]])
+    before = np.int64(problem.predecessor[window.slot_op[slot]])
     return before < 0 or is_linearized(problem, window, before, row)
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> bool:
     """Return whether ``op``, already invoked, has taken effect in the configuration ``row``."""
     slot = problem.slot[op]
@@ -56,8 +56,10 @@ def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> boo
     return row[1 + (slot >> 6)] & bit_of(slot) != 0
 
 
-@bare_inner_jit
-def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s) -> None:
+@noalloc_inner_jit
+def _linearize_reads(
+    mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s
+) -> None:
     """Linearize every read-only op in flight whose answer fits the configuration ``row``.
 
     This is rule 2 in ``search/search.py``.
@@ -67,10 +69,10 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
     while again:
         again = False
         for word in range(words):
-            owed = row[1 + words + word]
-            while owed:
-                slot = word * 64 + lowest(owed)
-                owed &= owed - 1  # This clears the lowest bit.
+            pending_reads = row[1 + words + word]
+            while pending_reads:
+                slot = word * 64 + lowest_bit(pending_reads)
+                pending_reads &= pending_reads - 1  # This clears the lowest bit.
                 tied = window.masks[TIED, word] & bit_of(slot) != 0
                 if tied and not is_ready(problem, window, slot, row):
                     continue
@@ -82,15 +84,15 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
                     again = again or window.masks[TIED, 0] != 0 or words > 1
 
 
-@bare_inner_jit
-def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
+@noalloc_inner_jit
+def _has_pending_write(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
     """Return whether some write of ``value`` is in flight and not yet linearized in ``row``."""
     words = window.masks.shape[1]
     for word in range(words):
-        left = window.masks[MUTATORS, word] & ~row[1 + word]
-        while left:
-            slot = word * 64 + lowest(left)
-            left &= left - 1
+        pending = window.masks[MUTATORS, word] & ~row[1 + word]
+        while pending:
+            slot = word * 64 + lowest_bit(pending)
+            pending &= pending - 1
             if problem.put[problem.kind[window.slot_op[slot]]] == value:
                 return True
     for lane in range(window.lane_op.size):
@@ -102,30 +104,36 @@ def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool
     return False
 
 
-@bare_inner_jit
-def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
+@noalloc_inner_jit
+def _is_dead_end(problem: Problem, window: Window, row: Int64s, overwritten: int) -> bool:
     """Return whether the configuration ``row`` is doomed because it has overwritten a value.
 
-    ``left`` is that value. The result is true if some op still has to see it, and no op can write
+    ``overwritten`` is that value. The result is true if some op still has to see it, and no op can write
     it again before that op completes (rule 8 in ``kernel.py``).
     """
-    # ``in_time <= installed`` means that no further write of the value is invoked before the op
+    # ``prior_writes <= installed`` means that no further write of the value is invoked before the op
     # returns, so the op depends on the writes invoked so far.
-    installed = window.installed[left]
-    to_come = problem.needer_from[left] + window.needed[left]
-    wanted = to_come < problem.needer_from[left + 1] and problem.least_in_time[to_come] <= installed
+    installed = window.write_count[overwritten]
+    next_reader = problem.reader_offset[overwritten] + window.read_count[overwritten]
+    wanted = (
+        next_reader < problem.reader_offset[overwritten + 1]
+        and problem.min_prior_writes[next_reader] <= installed
+    )
     words = window.masks.shape[1]
     for word in range(words):
         waiting = row[1 + words + word] | (window.masks[MUTATORS, word] & ~row[1 + word])
         while waiting and not wanted:
-            op = window.slot_op[word * 64 + lowest(waiting)]
+            op = window.slot_op[word * 64 + lowest_bit(waiting)]
             waiting &= waiting - 1
-            wanted = problem.need[problem.kind[op]] == left and problem.in_time[op] <= installed
-    return wanted and not _supplied(problem, window, row, left)
+            wanted = (
+                problem.need[problem.kind[op]] == overwritten
+                and problem.prior_writes[op] <= installed
+            )
+    return wanted and not _has_pending_write(problem, window, row, overwritten)
 
 
-@bare_inner_jit
-def _hide(problem: Problem, window: Window, row: Int64s) -> None:
+@noalloc_inner_jit
+def _linearize_unread_writes(problem: Problem, window: Window, row: Int64s) -> None:
     """Mark all unread writes in flight as linearized in the configuration ``row``.
 
     A write is unread if no op can have seen its value. The caller is about to linearize a write
@@ -133,19 +141,21 @@ def _hide(problem: Problem, window: Window, row: Int64s) -> None:
     7).
     """
     for word in range(window.masks.shape[1]):
-        hidden = window.masks[HIDING, word] & ~row[1 + word]
-        if window.masks[TIED, word] & hidden:
-            rest = hidden & window.masks[TIED, word]
+        unread = window.masks[UNREAD, word] & ~row[1 + word]
+        if window.masks[TIED, word] & unread:
+            rest = unread & window.masks[TIED, word]
             while rest:
-                slot = word * 64 + lowest(rest)
+                slot = word * 64 + lowest_bit(rest)
                 rest &= rest - 1
                 if not is_ready(problem, window, slot, row):
-                    hidden &= ~bit_of(slot)
-        row[1 + word] |= hidden
+                    unread &= ~bit_of(slot)
+        row[1 + word] |= unread
 
 
-@bare_inner_jit
-def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s) -> int:
+@noalloc_inner_jit
+def _extend_trail(
+    window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s
+) -> int:
     """Record the ops that took effect between the configurations ``old`` and ``new``.
 
     They are the ops whose bits differ between ``old[first:]`` and ``new[first:]``, in one bitmask.
@@ -158,10 +168,10 @@ def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, ne
     while True:
         least = np.int64(2**31)
         for word in range(window.masks.shape[1]):
-            fresh = old[first + word] ^ new[first + word]
-            while fresh:
-                op = np.int64(window.slot_op[word * 64 + lowest(fresh)])
-                fresh &= fresh - 1
+            changed = old[first + word] ^ new[first + word]
+            while changed:
+                op = np.int64(window.slot_op[word * 64 + lowest_bit(changed)])
+                changed &= changed - 1
                 if last < op < least:
                     least = op
         if least == 2**31:
@@ -170,8 +180,8 @@ def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, ne
         trail = append_to_trail(memory, trail, least)
 
 
-@bare_inner_jit
-def _arrive(
+@noalloc_inner_jit
+def _add_successor(
     mode: int,
     problem: Problem,
     window: Window,
@@ -179,7 +189,7 @@ def _arrive(
     source: int,
     op: int,
     after: int,
-    wave_op: int,
+    returning_op: int,
     traced: bool,
 ) -> bool:
     """Finish a new configuration and add it to ``memory.pool``; return false if the pool is full.
@@ -193,85 +203,99 @@ def _arrive(
     if traced:
         copy(before, row)
     row[0] = after
-    _settle(mode, problem, window, memory, row)
+    _linearize_reads(mode, problem, window, memory, row)
     if traced:
         copy(settled, row)
-    flag = PASSED
-    if is_linearized(problem, window, wave_op, row):
+    flag = PENDING
+    if is_linearized(problem, window, returning_op, row):
         flag = GOAL
-        slot = problem.slot[wave_op]
+        slot = problem.slot[returning_op]
         row[1 + (slot >> 6)] &= ~bit_of(slot)
-    at = insert(window, memory, row, flag, words)
-    if at >= 0 and traced:
+    i = insert(window, memory, row, flag, words)
+    if i >= 0 and traced:
         trail = np.int64(memory.pool_trail[source])
         hidden = memory.scratch[3]
         copy(hidden, before)
-        if problem.certain[op]:
+        if problem.is_answered[op]:
             slot = problem.slot[op]
             hidden[1 + (slot >> 6)] &= ~bit_of(slot)
-        trail = _log(window, memory, trail, np.int64(1), memory.pool[source], hidden)
+        trail = _extend_trail(window, memory, trail, np.int64(1), memory.pool[source], hidden)
         trail = append_to_trail(memory, trail, op)
-        memory.pool_trail[at] = _log(window, memory, trail, 1 + words, before, settled)
-    return at != -2
+        memory.pool_trail[i] = _extend_trail(window, memory, trail, 1 + words, before, settled)
+    return i != -2
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def expand(
-    mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
+    mode: int,
+    problem: Problem,
+    window: Window,
+    memory: Memory,
+    i: int,
+    returning_op: int,
+    traced: bool,
 ) -> bool:
-    """Extend the configuration ``memory.pool[at]`` by one op, in every possible way.
+    """Extend the configuration ``memory.pool[i]`` by one op, in every possible way.
 
-    Add the results to ``memory.pool``, and return false if the pool is full. ``wave_op`` is the op
+    Add the results to ``memory.pool``, and return false if the pool is full. ``returning_op`` is the op
     whose completion is being processed.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
     for word in range(words):
-        left = window.masks[MUTATORS, word] & ~memory.pool[at, 1 + word]
-        while left:
-            slot = word * 64 + lowest(left)
-            left &= left - 1
-            if not _goes_first(window, memory.pool[at], slot):
+        pending = window.masks[MUTATORS, word] & ~memory.pool[i, 1 + word]
+        while pending:
+            slot = word * 64 + lowest_bit(pending)
+            pending &= pending - 1
+            if not _is_first_of_kind(window, memory.pool[i], slot):
                 continue
             op = window.slot_op[slot]
             if window.masks[TIED, word] & bit_of(slot) and not is_ready(
-                problem, window, slot, memory.pool[at]
+                problem, window, slot, memory.pool[i]
             ):
                 continue
             kind = problem.kind[op]
-            state = memory.pool[at, 0]
+            state = memory.pool[i, 0]
             after = step(mode, problem, memory, state, kind)
             if after < 0:
                 continue
-            copy(row, memory.pool[at])
+            copy(row, memory.pool[i])
             if mode == REGISTER and problem.need[kind] == ANY:
-                _hide(problem, window, row)
+                _linearize_unread_writes(problem, window, row)
             row[1 + word] |= bit_of(slot)
-            if mode == REGISTER and after != state and _is_dead(problem, window, row, state):
+            if mode == REGISTER and after != state and _is_dead_end(problem, window, row, state):
                 continue
-            if not _arrive(mode, problem, window, memory, at, op, after, wave_op, traced):
+            if not _add_successor(
+                mode, problem, window, memory, i, op, after, returning_op, traced
+            ):
                 return False
-    return _expand_lanes(mode, problem, window, memory, at, wave_op, traced)
+    return _expand_lanes(mode, problem, window, memory, i, returning_op, traced)
 
 
-@bare_inner_jit
-def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
+@noalloc_inner_jit
+def _is_first_of_kind(window: Window, row: Int64s, slot: int) -> bool:
     """Return whether the op in ``slot`` may come next among the waiting ops of its kind.
 
     Among ops with the same call and answer, the first to complete goes first (``kernel.py``, rule
     6).
     """
     for word in range(window.masks.shape[1]):
-        if window.better[slot, word] & ~row[1 + word]:
+        if window.preferred[slot, word] & ~row[1 + word]:
             return False
     return True
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def _expand_lanes(
-    mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
+    mode: int,
+    problem: Problem,
+    window: Window,
+    memory: Memory,
+    i: int,
+    returning_op: int,
+    traced: bool,
 ) -> bool:
-    """Extend the configuration ``memory.pool[at]`` by each indeterminate op that can come next.
+    """Extend the configuration ``memory.pool[i]`` by each indeterminate op that can come next.
 
     Add the results to ``memory.pool``. Return false if the pool is full.
     """
@@ -281,52 +305,54 @@ def _expand_lanes(
         op = window.lane_op[lane]
         if op < 0:
             continue
-        place = 1 + 2 * words + (lane >> 2)
+        lane_word = 1 + 2 * words + (lane >> 2)
         shift = np.int64(16 * (lane & 3))
-        used = memory.pool[at, place] >> shift & 0x7FFF
-        before = np.int64(problem.after[op])
+        used = memory.pool[i, lane_word] >> shift & 0x7FFF
+        before = np.int64(problem.predecessor[op])
         if used >= window.lane_count[lane] or (
-            before >= 0 and not is_linearized(problem, window, before, memory.pool[at])
+            before >= 0 and not is_linearized(problem, window, before, memory.pool[i])
         ):
             continue
         kind = problem.kind[op]
-        state = memory.pool[at, 0]
+        state = memory.pool[i, 0]
         after = step(mode, problem, memory, state, kind)
         if (
             after < 0
             or after == state
-            or _has_answered(mode, problem, window, memory, at, op, after)
+            or _has_answered_equivalent(mode, problem, window, memory, i, op, after)
         ):
             continue
-        copy(row, memory.pool[at])
+        copy(row, memory.pool[i])
         if mode == REGISTER and problem.need[kind] == ANY:
-            _hide(problem, window, row)
-        row[place] += np.int64(1) << shift
-        if mode == REGISTER and _is_dead(problem, window, row, state):
+            _linearize_unread_writes(problem, window, row)
+        row[lane_word] += np.int64(1) << shift
+        if mode == REGISTER and _is_dead_end(problem, window, row, state):
             continue
-        member = problem.members[problem.member_from[problem.group[op]] + used]
-        if not _arrive(mode, problem, window, memory, at, member, after, wave_op, traced):
+        member = problem.members[problem.member_offset[problem.group[op]] + used]
+        if not _add_successor(
+            mode, problem, window, memory, i, member, after, returning_op, traced
+        ):
             return False
     return True
 
 
-@bare_inner_jit
-def _has_answered(
-    mode: int, problem: Problem, window: Window, memory: Memory, at: int, op: int, after: int
+@noalloc_inner_jit
+def _has_answered_equivalent(
+    mode: int, problem: Problem, window: Window, memory: Memory, i: int, op: int, after: int
 ) -> bool:
     """Return whether an answered op can do the job of the indeterminate ``op``.
 
-    It must have the same call, be able to come next in the configuration ``memory.pool[at]``, and
+    It must have the same call, be able to come next in the configuration ``memory.pool[i]``, and
     lead to the same state, ``after``. The answered op is then preferred (rule 6 in ``kernel.py``).
     """
-    row = memory.pool[at]
+    row = memory.pool[i]
     for word in range(window.masks.shape[1]):
-        left = window.masks[MUTATORS, word] & ~row[1 + word]
-        while left:
-            slot = word * 64 + lowest(left)
-            left &= left - 1
+        pending = window.masks[MUTATORS, word] & ~row[1 + word]
+        while pending:
+            slot = word * 64 + lowest_bit(pending)
+            pending &= pending - 1
             kind = problem.kind[window.slot_op[slot]]
-            if problem.asks[kind] != problem.asks[problem.kind[op]]:
+            if problem.call_id[kind] != problem.call_id[problem.kind[op]]:
                 continue
             reached = step(mode, problem, memory, row[0], kind)
             if reached == after and is_ready(problem, window, slot, row):

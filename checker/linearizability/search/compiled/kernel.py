@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import bare_inner_jit, bare_jit
+from hearsay.checker.kernels.jit import noalloc_inner_jit, noalloc_jit
 from hearsay.checker.linearizability.search.compiled.expand import expand, is_linearized, is_ready
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
@@ -31,22 +31,21 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     EXPIRE,
     EXPLORED,
     FINISHED,
-    FULL,
+    FRONTIER_SIZE,
     GOAL,
     GOALS,
-    HIDING,
-    IN_WAVE,
+    IN_EXPANSION,
     INVOKE,
     LANE_BITS,
     MISSES,
     MUTATORS,
     OBSERVERS,
-    PASSED,
     PAUSED,
-    POOL,
+    PENDING,
+    POOL_FULL,
+    POOL_SIZE,
     REGISTER,
     RETURNED,
-    ROWS,
     SEEDED,
     STAMP,
     STEPS_MISSING,
@@ -57,6 +56,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     TRAILS_FULL,
     TRUNCATED,
     TRUNCATING,
+    UNREAD,
     Memory,
     Problem,
     Window,
@@ -70,17 +70,17 @@ from hearsay.checker.linearizability.search.compiled.rows import (
 )
 
 
-@bare_inner_jit
-def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
+@noalloc_inner_jit
+def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None:
     """Add a newly invoked op to ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
     if mode == REGISTER:
         kind = problem.kind[op]
         if problem.put[kind] != ANY:
-            window.installed[problem.put[kind]] += 1
-        if problem.certain[op] and problem.need[kind] != ANY:
-            window.needed[problem.need[kind]] += 1
-    if not problem.certain[op]:
+            window.write_count[problem.put[kind]] += 1
+        if problem.is_answered[op] and problem.need[kind] != ANY:
+            window.read_count[problem.need[kind]] += 1
+    if not problem.is_answered[op]:
         if window.lane_op[slot] < 0:
             window.lane_op[slot] = op
             if mode == REGISTER:
@@ -90,30 +90,30 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
     window.slot_op[slot] = op
     word = slot >> 6
     bit = bit_of(slot)
-    if problem.after[op] >= 0:
+    if problem.predecessor[op] >= 0:
         window.masks[TIED, word] |= bit
     if problem.observer[op]:
         window.masks[OBSERVERS, word] |= bit
         return
     # Rule 6 swaps two ops of one kind.  The swap must not break process order: the op that moves
-    # earlier must have no predecessor (``after``), and the other no successor (``followed``).
+    # earlier must have no predecessor (``predecessor``), and the other no successor (``has_successor``).
     for other in range(window.slot_op.size):
-        rival = window.slot_op[other]
-        if rival < 0 or rival == op or problem.kind[rival] != problem.kind[op]:
+        other_op = window.slot_op[other]
+        if other_op < 0 or other_op == op or problem.kind[other_op] != problem.kind[op]:
             continue
-        if problem.observer[rival]:
+        if problem.observer[other_op]:
             continue
-        if problem.returns[rival] < problem.returns[op]:
-            if problem.after[rival] < 0 and not problem.followed[op]:
-                window.better[slot, other >> 6] |= bit_of(other)
-        elif problem.after[op] < 0 and not problem.followed[rival]:
-            window.better[other, word] |= bit
+        if problem.return_event[other_op] < problem.return_event[op]:
+            if problem.predecessor[other_op] < 0 and not problem.has_successor[op]:
+                window.preferred[slot, other >> 6] |= bit_of(other)
+        elif problem.predecessor[op] < 0 and not problem.has_successor[other_op]:
+            window.preferred[other, word] |= bit
     window.masks[MUTATORS, word] |= bit
-    if problem.hides[op]:
-        window.masks[HIDING, word] |= bit
+    if problem.is_unread[op]:
+        window.masks[UNREAD, word] |= bit
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
     """Note which indeterminate writes can stand in for which other ops, now that ``lane`` is new.
 
@@ -122,37 +122,37 @@ def _find_writers(problem: Problem, window: Window, lane: int) -> None:
     module's docstring). Ops that must wait for an earlier op of their process are left out.
     """
     op = window.lane_op[lane]
-    if problem.after[op] >= 0:
+    if problem.predecessor[op] >= 0:
         return
     is_write = problem.need[problem.kind[op]] == ANY
     for other in range(window.lane_op.size):
-        rival = window.lane_op[other]
-        if rival < 0 or problem.after[rival] >= 0:
+        other_op = window.lane_op[other]
+        if other_op < 0 or problem.predecessor[other_op] >= 0:
             continue
-        if problem.put[problem.kind[rival]] != problem.put[problem.kind[op]]:
+        if problem.put[problem.kind[other_op]] != problem.put[problem.kind[op]]:
             continue
         if is_write:
             window.lane_writer[other] = lane
-        elif problem.need[problem.kind[rival]] == ANY:
+        elif problem.need[problem.kind[other_op]] == ANY:
             window.lane_writer[lane] = other
 
 
-@bare_inner_jit
-def _close(problem: Problem, window: Window, op: int) -> None:
+@noalloc_inner_jit
+def _remove_in_flight(problem: Problem, window: Window, op: int) -> None:
     """Remove a completed op from ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
     window.slot_op[slot] = -1
     word = slot >> 6
-    keep = ~bit_of(slot)
+    mask = ~bit_of(slot)
     for row in range(window.masks.shape[0]):
-        window.masks[row, word] &= keep
+        window.masks[row, word] &= mask
     for other in range(window.slot_op.size):
-        window.better[other, word] &= keep
-    for at in range(window.better.shape[1]):
-        window.better[slot, at] = 0
+        window.preferred[other, word] &= mask
+    for i in range(window.preferred.shape[1]):
+        window.preferred[slot, i] = 0
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def _invoke(
     mode: int, problem: Problem, window: Window, memory: Memory, op: int, traced: bool
 ) -> int:
@@ -163,39 +163,39 @@ def _invoke(
     ``STEPS_MISSING`` for state transitions from the Python model.
     """
     scalars = memory.scalars
-    observer = problem.certain[op] and problem.observer[op]
+    observer = problem.is_answered[op] and problem.observer[op]
     slot = np.int64(problem.slot[op])
     words = window.masks.shape[1]
     kind = problem.kind[op]
     if observer:
-        if traced and memory.trail_op.size - scalars[TRAILS] < scalars[ROWS]:
+        if traced and memory.trail_op.size - scalars[TRAILS] < scalars[FRONTIER_SIZE]:
             return TRAILS_FULL
         # Look for missing steps before changing anything, as this call is then repeated.
-        for at in range(scalars[ROWS] if mode == TABLE else 0):
-            memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[at, 0], kind)
+        for i in range(scalars[FRONTIER_SIZE] if mode == TABLE else 0):
+            memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[i, 0], kind)
             if scalars[MISSES]:
                 return STEPS_MISSING
-    _open(mode, problem, window, op)
+    _add_in_flight(mode, problem, window, op)
     if not observer:
         return FINISHED
-    place = 1 + words + (slot >> 6)
+    word = 1 + words + (slot >> 6)
     bit = bit_of(slot)
-    for at in range(scalars[ROWS]):
-        memory.frontier[at, place] |= bit
-        if problem.after[op] >= 0 and not is_ready(problem, window, slot, memory.frontier[at]):
+    for i in range(scalars[FRONTIER_SIZE]):
+        memory.frontier[i, word] |= bit
+        if problem.predecessor[op] >= 0 and not is_ready(problem, window, slot, memory.frontier[i]):
             continue
-        after = step(mode, problem, memory, memory.frontier[at, 0], kind)
+        after = step(mode, problem, memory, memory.frontier[i, 0], kind)
         if after >= 0:
-            memory.frontier[at, place] &= ~bit
+            memory.frontier[i, word] &= ~bit
             if traced:
-                memory.frontier_trail[at] = append_to_trail(
-                    memory, np.int64(memory.frontier_trail[at]), op
+                memory.frontier_trail[i] = append_to_trail(
+                    memory, np.int64(memory.frontier_trail[i]), op
                 )
     return FINISHED
 
 
-@bare_inner_jit
-def _free(window: Window, lane: int) -> None:
+@noalloc_inner_jit
+def _free_lane(window: Window, lane: int) -> None:
     """Remove a lane (a group of equal indeterminate ops) from the record of the ops in flight."""
     window.lane_op[lane] = -1
     window.lane_count[lane] = 0
@@ -204,59 +204,59 @@ def _free(window: Window, lane: int) -> None:
             window.lane_writer[other] = -1
 
 
-@bare_inner_jit
-def _expire(window: Window, memory: Memory, lane: int) -> None:
+@noalloc_inner_jit
+def _expire_lane(window: Window, memory: Memory, lane: int) -> None:
     """Forget a lane (a group of equal indeterminate ops) that can no longer affect any answer.
 
     Each configuration counts how many of these ops took effect. Reset that counter for a new lane.
     """
-    _free(window, lane)
-    place = 1 + 2 * window.masks.shape[1] + (lane >> 2)
-    keep = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
-    for at in range(memory.scalars[ROWS]):
-        memory.frontier[at, place] &= keep
+    _free_lane(window, lane)
+    word = 1 + 2 * window.masks.shape[1] + (lane >> 2)
+    mask = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
+    for i in range(memory.scalars[FRONTIER_SIZE]):
+        memory.frontier[i, word] &= mask
 
 
-@bare_inner_jit
-def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
+@noalloc_inner_jit
+def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Begin to handle the completion of ``op``: copy the current configurations to the work list.
 
     The work list is ``memory.pool``. Return false if the list is full.
     """
     scalars = memory.scalars
-    if not scalars[IN_WAVE]:
-        scalars[IN_WAVE] = 1
-        scalars[SEEDED] = scalars[EXPANDED] = scalars[POOL] = scalars[GOALS] = 0
+    if not scalars[IN_EXPANSION]:
+        scalars[IN_EXPANSION] = 1
+        scalars[SEEDED] = scalars[EXPANDED] = scalars[POOL_SIZE] = scalars[GOALS] = 0
         scalars[STAMP] += 1
     words = window.masks.shape[1]
     slot = problem.slot[op]
     row = memory.scratch[0]
-    while scalars[SEEDED] < scalars[ROWS]:
+    while scalars[SEEDED] < scalars[FRONTIER_SIZE]:
         copy(row, memory.frontier[scalars[SEEDED]])
         # Clear the bit of the returning op: every surviving row has linearized it, and its slot
         # will be reused.
-        flag = GOAL if is_linearized(problem, window, op, row) else PASSED
+        flag = GOAL if is_linearized(problem, window, op, row) else PENDING
         if flag == GOAL:
             row[1 + (slot >> 6)] &= ~bit_of(slot)
-        at = insert(window, memory, row, flag, words)
-        if at == -2:
+        i = insert(window, memory, row, flag, words)
+        if i == -2:
             return False
-        if at >= 0:
-            memory.pool_trail[at] = memory.frontier_trail[scalars[SEEDED]]
+        if i >= 0:
+            memory.pool_trail[i] = memory.frontier_trail[scalars[SEEDED]]
         scalars[SEEDED] += 1
     return True
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Return whether ``op`` has taken effect in all current configurations."""
-    for at in range(memory.scalars[ROWS]):
-        if not is_linearized(problem, window, op, memory.frontier[at]):
+    for i in range(memory.scalars[FRONTIER_SIZE]):
+        if not is_linearized(problem, window, op, memory.frontier[i]):
             return False
     return True
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def _linearize(
     mode: int,
     problem: Problem,
@@ -273,53 +273,53 @@ def _linearize(
     there are no results, or another status code if the kernel must stop early.
     """
     scalars = memory.scalars
-    if not _seed(problem, window, memory, op):
-        return FULL
+    if not _seed_pool(problem, window, memory, op):
+        return POOL_FULL
     # Expanding one row adds at most this many entries to ``trail_op``.
-    room = (window.slot_op.size + window.lane_op.size + 1) * (window.slot_op.size + 2)
-    while scalars[EXPANDED] < scalars[POOL]:
-        at = scalars[EXPANDED]
-        if memory.pool_flag[at] == PASSED:
+    trail_entries = (window.slot_op.size + window.lane_op.size + 1) * (window.slot_op.size + 2)
+    while scalars[EXPANDED] < scalars[POOL_SIZE]:
+        i = scalars[EXPANDED]
+        if memory.pool_flag[i] == PENDING:
             # Drop the remaining rows once enough were found, or too many were tried.
-            if width and (scalars[GOALS] >= width or at >= 64 * width):
+            if width and (scalars[GOALS] >= width or i >= 64 * width):
                 if not scalars[TRUNCATED]:  # The engine saves the frontier, then calls again.
                     return TRUNCATING
                 break
             if scalars[EXPLORED] >= limit:
                 return PAUSED
-            if traced and memory.trail_op.size - scalars[TRAILS] < room:
+            if traced and memory.trail_op.size - scalars[TRAILS] < trail_entries:
                 return TRAILS_FULL
-            if not expand(mode, problem, window, memory, at, op, traced):
-                return FULL
+            if not expand(mode, problem, window, memory, i, op, traced):
+                return POOL_FULL
             if scalars[MISSES]:
                 return STEPS_MISSING
         scalars[EXPANDED] += 1
     if not scalars[GOALS]:
         return STUCK
     rows = 0
-    for at in range(scalars[POOL]):
-        if memory.pool_flag[at] == GOAL:
-            copy(memory.frontier[rows], memory.pool[at])
-            memory.frontier_trail[rows] = memory.pool_trail[at]
+    for i in range(scalars[POOL_SIZE]):
+        if memory.pool_flag[i] == GOAL:
+            copy(memory.frontier[rows], memory.pool[i])
+            memory.frontier_trail[rows] = memory.pool_trail[i]
             rows += 1
-    scalars[ROWS] = rows
-    scalars[IN_WAVE] = 0
+    scalars[FRONTIER_SIZE] = rows
+    scalars[IN_EXPANSION] = 0
     return FINISHED
 
 
-@bare_inner_jit
-def _strike_out(problem: Problem, memory: Memory, op: int) -> None:
+@noalloc_inner_jit
+def _clear_slot(problem: Problem, memory: Memory, op: int) -> None:
     """Clear the bit of a completed op in all configurations, which have all linearized it already.
 
     Distinct configurations stay distinct, so there are no duplicates to remove.
     """
-    place = 1 + (problem.slot[op] >> 6)
-    keep = ~bit_of(problem.slot[op])
-    for at in range(memory.scalars[ROWS]):
-        memory.frontier[at, place] &= keep
+    word = 1 + (problem.slot[op] >> 6)
+    mask = ~bit_of(problem.slot[op])
+    for i in range(memory.scalars[FRONTIER_SIZE]):
+        memory.frontier[i, word] &= mask
 
 
-@bare_jit
+@noalloc_jit
 def advance(
     mode: int,
     problem: Problem,
@@ -350,30 +350,30 @@ def advance(
         if problem.event_type[scalars[EVENT]] == INVOKE:
             status = _invoke(mode, problem, window, memory, op, traced)
         elif problem.event_type[scalars[EVENT]] == EXPIRE:
-            _expire(window, memory, op)
+            _expire_lane(window, memory, op)
         else:
             # Usually all rows have linearized the op already, and no new row is needed.
-            if scalars[IN_WAVE] or not _is_done(problem, window, memory, op):
+            if scalars[IN_EXPANSION] or not _is_done(problem, window, memory, op):
                 status = _linearize(mode, problem, window, memory, op, width, limit, traced)
             else:
-                _strike_out(problem, memory, op)
+                _clear_slot(problem, memory, op)
             if status == FINISHED:
                 scalars[RETURNED] += 1
-                _close(problem, window, op)
+                _remove_in_flight(problem, window, op)
         if status != FINISHED:
             return status
         scalars[EVENT] += 1
     return FINISHED
 
 
-@bare_jit
-def replay(mode: int, problem: Problem, window: Window, event: int) -> None:
+@noalloc_jit
+def rebuild_window(mode: int, problem: Problem, window: Window, event: int) -> None:
     """Fill the empty ``window`` with the ops in flight just before event number ``event``."""
-    for at in range(event):
-        op = np.int64(problem.event_op[at])
-        if problem.event_type[at] == INVOKE:
-            _open(mode, problem, window, op)
-        elif problem.event_type[at] == EXPIRE:
-            _free(window, op)
+    for i in range(event):
+        op = np.int64(problem.event_op[i])
+        if problem.event_type[i] == INVOKE:
+            _add_in_flight(mode, problem, window, op)
+        elif problem.event_type[i] == EXPIRE:
+            _free_lane(window, op)
         else:
-            _close(problem, window, op)
+            _remove_in_flight(problem, window, op)

@@ -22,7 +22,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     LANE_MEMBERS_MAX,
     REGISTER,
     RETURN,
-    Guess,
+    DfsProblem,
     Problem,
 )
 from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
@@ -33,7 +33,7 @@ _NEVER: Final = 2**31 - 1
 _EARLY_MAX: Final = 8
 """A limit on the answered writes that straddle the start of an excerpt of the history.
 
-Such a write (or compare-and-set) took effect either before or during the excerpt (see ``stretch``).
+Such a write (or compare-and-set) took effect either before or during the excerpt (see ``cut_excerpt``).
 The search tries both cases, so each write doubles its work. If there are more than this, they are
 all treated as indeterminate instead.
 """
@@ -50,7 +50,7 @@ class KnownSteps:
 
     keys: Int64s
     values: Int64s
-    otherwise: int
+    default: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,12 +61,12 @@ class Operations:
 
     Attributes:
         kind: A number shared by ops with the same call and answer.
-        need, put, asks: Arrays with one entry per kind instead of per op: see ``Problem``.
+        need, put, call_id: Arrays with one entry per kind instead of per op: see ``Problem``.
         early: True for an op that was in flight when this excerpt of a history began, and so may
             have taken effect before it.
-        values: The number of distinct values of a register, which are numbered from 0.
+        value_count: The number of distinct values of a register, which are numbered from 0.
         steps: The precomputed state transitions, if any.
-        part: Each op's object number, if several objects are judged together.
+        object_id: Each op's object number, if several objects are judged together.
     """
 
     mode: int
@@ -79,12 +79,12 @@ class Operations:
     observer: UInt8s
     need: Int64s
     put: Int64s
-    asks: Int32s
-    values: int
+    call_id: Int32s
+    value_count: int
     steps: KnownSteps | None = None
-    part: Int32s | None = None
+    object_id: Int32s | None = None
 
-    def only(self, rows: Int64s) -> Operations:
+    def select(self, rows: Int64s) -> Operations:
         return Operations(
             mode=self.mode,
             initial=self.initial,
@@ -96,10 +96,10 @@ class Operations:
             observer=self.observer[rows],
             need=self.need,
             put=self.put,
-            asks=self.asks,
-            values=self.values,
+            call_id=self.call_id,
+            value_count=self.value_count,
             steps=self.steps,
-            part=None if self.part is None else self.part[rows],
+            object_id=None if self.object_id is None else self.object_id[rows],
         )
 
 
@@ -118,49 +118,51 @@ class Layout:
     lanes: int
 
 
-def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[Int64s, Operations]:
+def cut_excerpt(
+    operations: Operations, last: int, size: int, size_after: int
+) -> tuple[Int64s, Operations]:
     """Cut a *stretch*, a short excerpt, out of the history; return its op indices and its ops.
 
     It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
-    to include before that completion, and ``beyond`` the number of completions after it. An op in
+    to include before that completion, and ``size_after`` the number of completions after it. An op in
     flight at the start is allowed to take effect before the stretch; one in flight at the end
     counts as indeterminate. If the stretch has no linearization from any initial value, the whole
     history has none.
     """
     middle = operations.completed[last]
     returns = np.sort(operations.completed[operations.completed != FOREVER])
-    end = returns[min(np.searchsorted(returns, middle) + beyond, returns.size - 1)]
+    end = returns[min(np.searchsorted(returns, middle) + size_after, returns.size - 1)]
     before = np.flatnonzero(operations.invoked <= middle)
     start = operations.invoked[before[-min(size, before.size)]]
     inside = (operations.invoked >= start) & (operations.invoked <= end)
-    certain = inside & (operations.completed <= end)
-    changing = operations.observer == 0
-    open_at_start = (operations.invoked < start) & (operations.completed >= start) & changing
+    is_answered = inside & (operations.completed <= end)
+    is_mutator = operations.observer == 0
+    open_at_start = (operations.invoked < start) & (operations.completed >= start) & is_mutator
     early = open_at_start & (operations.completed <= end)
     if np.count_nonzero(early) > _EARLY_MAX:
         early[:] = False
-    optional = (open_at_start & ~early) | (inside & ~certain & changing)
-    rows = np.flatnonzero(certain | early | optional)
-    part = operations.only(rows)
+    indeterminate = (open_at_start & ~early) | (inside & ~is_answered & is_mutator)
+    rows = np.flatnonzero(is_answered | early | indeterminate)
+    part = operations.select(rows)
     # An op that crosses either end of the stretch gets its own process, to free it from process
     # order.
     fresh = np.iinfo(np.int64).max - np.arange(rows.size)
     return rows, replace(
         part,
-        completed=np.where(optional[rows], FOREVER, part.completed),
+        completed=np.where(indeterminate[rows], FOREVER, part.completed),
         early=early[rows],
-        process=np.where((optional | early)[rows], fresh, part.process),
+        process=np.where((indeterminate | early)[rows], fresh, part.process),
     )
 
 
-def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> Operations:
+def concatenate_objects(operations: Operations, rows: Int64s, objects: Int64s) -> Operations:
     """Join several objects' histories into one that is linearizable exactly if all are.
 
     The objects' ops are shifted to disjoint time ranges, with an extra op in between that restores
     the initial state. ``rows`` has the indices of the ops, which must all be answered. ``objects``
     has their object numbers, and must be ascending.
     """
-    part = operations.only(rows)
+    part = operations.select(rows)
     # Times are replaced by counts of invocations, so that shifting them cannot overflow.
     shift = objects * (operations.kind.size + 1)
     invoked = shift + np.searchsorted(operations.invoked, part.invoked) + 1
@@ -176,8 +178,8 @@ def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> 
         observer=np.insert(part.observer, firsts, 0),
         need=np.append(part.need, ANY),
         put=np.append(part.put, part.initial),
-        asks=np.append(part.asks, np.int32(-1)),
-        part=None,
+        call_id=np.append(part.call_id, np.int32(-1)),
+        object_id=None,
     )
 
 
@@ -189,45 +191,45 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
         look_ahead: If true, use later answers to prune the search (registers only). A violation may
             then be reported at an earlier op than the first one with an impossible answer.
     """
-    certain = operations.completed != FOREVER
-    rows = np.flatnonzero(certain | (operations.observer == 0))
-    part = operations.only(rows)
+    is_answered = operations.completed != FOREVER
+    rows = np.flatnonzero(is_answered | (operations.observer == 0))
+    part = operations.select(rows)
     invoked_at, returned_at = _events(part)
-    until = _matters_until(part, invoked_at, returned_at)
+    until = _observable_until(part, invoked_at, returned_at)
     # An indeterminate op is left out if it is invoked too late for any op to notice its effect.
     useful = (returned_at != _NEVER) | (invoked_at < until)
     if not useful.all():
         rows = rows[useful]
-        part = part.only(np.flatnonzero(useful))
+        part = part.select(np.flatnonzero(useful))
         invoked_at, returned_at = _events(part)
-        until = _matters_until(part, invoked_at, returned_at)
-    return _assembled(part, rows, invoked_at, returned_at, until, look_ahead)
+        until = _observable_until(part, invoked_at, returned_at)
+    return _assemble(part, rows, invoked_at, returned_at, until, look_ahead)
 
 
-def lay_out_guess(operations: Operations) -> Guess:
+def lay_out_dfs(operations: Operations) -> DfsProblem:
     """Convert the operations to the arrays that the depth-first kernel reads."""
     rows = np.flatnonzero((operations.completed != FOREVER) | (operations.observer == 0))
-    part = operations if rows.size == operations.kind.size else operations.only(rows)
+    part = operations if rows.size == operations.kind.size else operations.select(rows)
     begun, ended = _events(part)
-    certain = ended != _NEVER
+    is_answered = ended != _NEVER
     # An op's predecessor in its process is always answered: an indeterminate op ends its process.
-    number = np.append(np.cumsum(certain, dtype=np.int32) - 1, np.int32(-1))
-    after = number[_after(part)]
-    answered = np.flatnonzero(certain)
+    number = np.append(np.cumsum(is_answered, dtype=np.int32) - 1, np.int32(-1))
+    after = number[_tied_predecessors(part)]
+    answered = np.flatnonzero(is_answered)
     none = np.zeros(part.kind.size, dtype=np.int32)
-    _, member_from, members, _ = _groups(certain.astype(np.uint8), part.kind, after, none)
+    _, member_offset, members, _ = _groups(is_answered.astype(np.uint8), part.kind, after, none)
     invoked = begun[answered]
     # While an op is open, only those invoked before its return can be linearized.
     span = np.searchsorted(invoked, ended[answered]) - np.arange(answered.size)
-    return Guess(
-        begun=invoked,
-        ended=ended[answered],
-        after=after[answered],
+    return DfsProblem(
+        invoke_event=invoked,
+        return_event=ended[answered],
+        predecessor=after[answered],
         op_kind=part.kind[answered],
         observer=part.observer[answered],
-        member_from=member_from,
-        member_begun=begun[members],
-        member_after=after[members],
+        member_offset=member_offset,
+        member_invoke_event=begun[members],
+        member_predecessor=after[members],
         member_kind=part.kind[members],
         need=part.need,
         put=part.put,
@@ -235,7 +237,7 @@ def lay_out_guess(operations: Operations) -> Guess:
     )
 
 
-def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
+def _observable_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
     """Return for each op the last event (by number) at which its effect could be observed."""
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
@@ -278,7 +280,7 @@ def _number_events(
         invoked_at[op] = op + order.size
 
 
-def _after(part: Operations) -> Int32s:
+def _tied_predecessors(part: Operations) -> Int32s:
     """Find the ops that began at the very instant at which their process's previous op ended.
 
     Timestamps alone would let the search swap the two. Return an array with the index of the
@@ -294,7 +296,7 @@ def _after(part: Operations) -> Int32s:
     return after
 
 
-def _assembled(
+def _assemble(
     part: Operations,
     rows: Int64s,
     invoked_at: Int32s,
@@ -302,40 +304,44 @@ def _assembled(
     until: Int32s,
     look_ahead: bool,
 ) -> Layout:
-    after = _after(part)
+    after = _tied_predecessors(part)
     followed = np.zeros(after.size, dtype=np.uint8)
     followed[after[after >= 0]] = 1
-    certain = (returned_at != _NEVER).astype(np.uint8)
-    group, member_from, members, expiry = _groups(certain, part.kind, after, until)
-    event_type, event_op, slot, sizes = _allocated(invoked_at, returned_at, certain, group, expiry)
-    in_time = np.full(part.kind.size, _NEVER, dtype=np.int32)
-    needer_from = least_in_time = np.zeros(0, dtype=np.int32)
-    hides = np.zeros(part.kind.size, dtype=np.uint8)
+    is_answered = (returned_at != _NEVER).astype(np.uint8)
+    group, member_offset, members, expiry = _groups(is_answered, part.kind, after, until)
+    event_type, event_op, slot, sizes = _allocate_slots(
+        invoked_at, returned_at, is_answered, group, expiry
+    )
+    prior_writes = np.full(part.kind.size, _NEVER, dtype=np.int32)
+    reader_offset = min_prior_writes = np.zeros(0, dtype=np.int32)
+    is_unread = np.zeros(part.kind.size, dtype=np.uint8)
     if part.mode == REGISTER:
-        in_time, needer_from, least_in_time = _look_ahead(part, certain, event_type, event_op)
-        hides = _hiding(part, event_type, event_op, invoked_at, returned_at)
+        prior_writes, reader_offset, min_prior_writes = _look_ahead(
+            part, is_answered, event_type, event_op
+        )
+        is_unread = _unread_writes(part, event_type, event_op, invoked_at, returned_at)
     if not look_ahead:
-        in_time[:] = _NEVER
-        least_in_time[:] = _NEVER
+        prior_writes[:] = _NEVER
+        min_prior_writes[:] = _NEVER
     problem = Problem(
         event_type=event_type,
         event_op=event_op,
         kind=part.kind,
-        certain=certain,
+        is_answered=is_answered,
         observer=part.observer,
         slot=slot,
-        returns=returned_at,
-        after=after,
-        followed=followed,
-        hides=hides,
-        in_time=in_time,
+        return_event=returned_at,
+        predecessor=after,
+        has_successor=followed,
+        is_unread=is_unread,
+        prior_writes=prior_writes,
         group=group,
         need=part.need,
         put=part.put,
-        asks=part.asks,
-        needer_from=needer_from,
-        least_in_time=least_in_time,
-        member_from=member_from,
+        call_id=part.call_id,
+        reader_offset=reader_offset,
+        min_prior_writes=min_prior_writes,
+        member_offset=member_offset,
         members=members,
     )
     return Layout(problem=problem, rows=rows, slots=int(sizes[0]), lanes=int(sizes[1]))
@@ -349,7 +355,7 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
     array ends with an extra -1 ("never"), so that it can also be indexed with ``ANY``, which is -1.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    until = np.full(part.values + 1, -1, dtype=np.int32)
+    until = np.full(part.value_count + 1, -1, dtype=np.int32)
     answered = (returned_at != _NEVER) & (need != ANY)
     np.maximum.at(until, need[answered], returned_at[answered])
     # Go from latest to earliest, so that one pass usually follows a whole compare-and-set chain.
@@ -367,7 +373,7 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
 
 
 def _groups(
-    certain: UInt8s, kind: Int32s, after: Int32s, until: Int32s
+    is_answered: UInt8s, kind: Int32s, after: Int32s, until: Int32s
 ) -> tuple[Int32s, Int32s, Int32s, Int32s]:
     """Group the indeterminate ops with equal calls, so that the search can count them per group.
 
@@ -380,26 +386,26 @@ def _groups(
     """
     current: dict[int, int] = {}
     groups: list[list[int]] = []
-    for op in np.flatnonzero(certain == 0).tolist():
-        alike = int(kind[op])
+    for op in np.flatnonzero(is_answered == 0).tolist():
+        op_kind = int(kind[op])
         is_tied = after[op] >= 0
-        mine = current.get(alike)
-        if is_tied or mine is None or len(groups[mine]) == LANE_MEMBERS_MAX:
-            mine = len(groups)
+        group_id = current.get(op_kind)
+        if is_tied or group_id is None or len(groups[group_id]) == LANE_MEMBERS_MAX:
+            group_id = len(groups)
             groups.append([])
             if not is_tied:
-                current[alike] = mine
-        groups[mine].append(op)
+                current[op_kind] = group_id
+        groups[group_id].append(op)
     group = np.full(kind.size, -1, dtype=np.int32)
     for number, ops in enumerate(groups):
         group[ops] = number
-    member_from = np.cumsum([0, *map(len, groups)], dtype=np.int32)
+    member_offset = np.cumsum([0, *map(len, groups)], dtype=np.int32)
     members = np.array([op for ops in groups for op in ops], dtype=np.int32)
-    return group, member_from, members, until[[ops[-1] for ops in groups]]
+    return group, member_offset, members, until[[ops[-1] for ops in groups]]
 
 
-def _allocated(
-    invoked_at: Int32s, returned_at: Int32s, certain: UInt8s, group: Int32s, expiry: Int32s
+def _allocate_slots(
+    invoked_at: Int32s, returned_at: Int32s, is_answered: UInt8s, group: Int32s, expiry: Int32s
 ) -> tuple[UInt8s, Int32s, Int32s, Int32s]:
     """Decide where a configuration keeps track of each op, and list the events of the search.
 
@@ -409,27 +415,27 @@ def _allocated(
     Return four arrays: the type of each event, the op of each event, the slot or lane of each op,
     and [number of slots, number of lanes].
     """
-    returning = np.flatnonzero(certain)
-    base = np.zeros(invoked_at.size + returning.size, dtype=np.int32)
-    base[invoked_at] = np.arange(invoked_at.size)
-    base[returned_at[returning]] = ~returning
-    event_type = np.zeros(base.size + expiry.size, dtype=np.uint8)
-    event_op = np.zeros(base.size + expiry.size, dtype=np.int32)
+    returning = np.flatnonzero(is_answered)
+    events = np.zeros(invoked_at.size + returning.size, dtype=np.int32)
+    events[invoked_at] = np.arange(invoked_at.size)
+    events[returned_at[returning]] = ~returning
+    event_type = np.zeros(events.size + expiry.size, dtype=np.uint8)
+    event_op = np.zeros(events.size + expiry.size, dtype=np.int32)
     slot = np.full(invoked_at.size, -1, dtype=np.int32)
     lane_of = np.full(expiry.size, -1, dtype=np.int32)
     used = np.zeros((2, invoked_at.size + 1), dtype=np.uint8)
     sizes = np.zeros(2, dtype=np.int32)
     ends = np.argsort(expiry, kind="stable")
-    count = _allocate(
-        base, certain, group, expiry, ends, used, event_type, event_op, slot, lane_of, sizes
+    count = _fill_slots(
+        events, is_answered, group, expiry, ends, used, event_type, event_op, slot, lane_of, sizes
     )
     return event_type[:count], event_op[:count], slot, sizes
 
 
 @jit
-def _allocate(
-    base: Int32s,
-    certain: UInt8s,
+def _fill_slots(
+    events: Int32s,
+    is_answered: UInt8s,
     group: Int32s,
     expiry: Int32s,
     ends: Int64s,
@@ -443,18 +449,18 @@ def _allocate(
     """List the events, and give each op its place in a configuration; return the event count.
 
     An answered op gets a free bit (a *slot*). Indeterminate ops with equal calls share a counter (a
-    *lane*). The last five arguments receive the results. ``base`` lists the ops in the order of
+    *lane*). The last five arguments receive the results. ``events`` lists the ops in the order of
     their events: ``op`` for an invocation, and ``~op`` for a completion.
     """
     count, ended = 0, 0
-    for at in range(base.size):
-        op = np.int64(base[at])
+    for i in range(events.size):
+        op = np.int64(events[i])
         if op < 0:
             op = ~op
             used[0, slot[op]] = 0
             event_type[count], event_op[count] = RETURN, op
         else:
-            if certain[op]:
+            if is_answered[op]:
                 slot[op] = _first_free(used[0], sizes, 0)
             else:
                 if lane_of[group[op]] < 0:
@@ -462,7 +468,7 @@ def _allocate(
                 slot[op] = lane_of[group[op]]
             event_type[count], event_op[count] = INVOKE, op
         count += 1
-        while ended < expiry.size and expiry[ends[ended]] <= at:
+        while ended < expiry.size and expiry[ends[ended]] <= i:
             lane = lane_of[ends[ended]]
             if lane >= 0:
                 used[1, lane] = 0
@@ -484,59 +490,59 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
 
 
 def _look_ahead(
-    part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
+    part: Operations, is_answered: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
     """Compute the tables that tell the search when it must not overwrite a register's value.
 
     It must not if a later read returned that value, and no write can restore it before that read
     completes (rule 8 in ``kernel.py``). Return three arrays, which ``Problem`` describes:
-    ``in_time``, ``needer_from`` and ``least_in_time``.
+    ``prior_writes``, ``reader_offset`` and ``min_prior_writes``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    need[certain == 0] = ANY
-    needers = np.bincount(need[need != ANY], minlength=part.values + 1)
-    needer_from = np.concatenate(([0], np.cumsum(needers))).astype(np.int32)
-    in_time = np.full(need.size, _NEVER, dtype=np.int32)
-    least = np.full(needer_from[-1], _NEVER, dtype=np.int32)
-    _foresee(event_type, event_op, need, put, needer_from, in_time, least)
-    return in_time, needer_from, least
+    need[is_answered == 0] = ANY
+    readers = np.bincount(need[need != ANY], minlength=part.value_count + 1)
+    reader_offset = np.concatenate(([0], np.cumsum(readers))).astype(np.int32)
+    prior_writes = np.full(need.size, _NEVER, dtype=np.int32)
+    min_prior_writes = np.full(reader_offset[-1], _NEVER, dtype=np.int32)
+    _fill_look_ahead(event_type, event_op, need, put, reader_offset, prior_writes, min_prior_writes)
+    return prior_writes, reader_offset, min_prior_writes
 
 
 @jit
-def _foresee(
+def _fill_look_ahead(
     event_type: UInt8s,
     event_op: Int32s,
     need: Int64s,
     put: Int64s,
-    needer_from: Int32s,
-    in_time: Int32s,
-    least: Int32s,
+    reader_offset: Int32s,
+    prior_writes: Int32s,
+    min_prior_writes: Int32s,
 ) -> None:
     """Count for each read the writes that it may have seen; a cas counts as a read and a write.
 
-    For a read of 5, ``in_time`` receives the number of writes of 5 invoked before the read ended.
-    ``least`` receives the suffix minima: if the reads of 5 have the counts 2, 1, 3, it gets 1, 1,
+    For a read of 5, ``prior_writes`` receives the number of writes of 5 invoked before the read ended.
+    ``min_prior_writes`` receives the suffix minima: if the reads of 5 have the counts 2, 1, 3, it gets 1, 1,
     3. That tells the search whether some future read of 5 depends on the writes invoked so far.
     """
-    installed = np.zeros(needer_from.size, dtype=np.int32)
-    for at in range(event_type.size):
-        op = np.int64(event_op[at])
-        if event_type[at] == INVOKE and put[op] != ANY:
+    installed = np.zeros(reader_offset.size, dtype=np.int32)
+    for i in range(event_type.size):
+        op = np.int64(event_op[i])
+        if event_type[i] == INVOKE and put[op] != ANY:
             installed[put[op]] += 1
-        elif event_type[at] == RETURN and need[op] != ANY:
-            in_time[op] = installed[need[op]]
-    free = needer_from[1:].copy()
-    latest = np.full(needer_from.size, _NEVER, dtype=np.int32)
-    # Backwards, as ``least`` covers an op and all later ones that need the same value.
-    for needer in range(need.size - 1, -1, -1):
-        if need[needer] != ANY:
-            value = np.int64(need[needer])
-            latest[value] = min(latest[value], in_time[needer])
+        elif event_type[i] == RETURN and need[op] != ANY:
+            prior_writes[op] = installed[need[op]]
+    free = reader_offset[1:].copy()
+    latest = np.full(reader_offset.size, _NEVER, dtype=np.int32)
+    # Backwards, as ``min_prior_writes`` covers an op and all later ones that need the same value.
+    for reader in range(need.size - 1, -1, -1):
+        if need[reader] != ANY:
+            value = np.int64(need[reader])
+            latest[value] = min(latest[value], prior_writes[reader])
             free[value] -= 1
-            least[free[value]] = latest[value]
+            min_prior_writes[free[value]] = latest[value]
 
 
-def _hiding(
+def _unread_writes(
     part: Operations,
     event_type: UInt8s,
     event_op: Int32s,
@@ -549,13 +555,15 @@ def _hiding(
     value was certainly overwritten.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    hides = np.zeros(need.size, dtype=np.uint8)
-    _hide(event_type, event_op, need, put, invoked_at, returned_at, part.values, hides)
-    return hides
+    is_unread = np.zeros(need.size, dtype=np.uint8)
+    _mark_unread_writes(
+        event_type, event_op, need, put, invoked_at, returned_at, part.value_count, is_unread
+    )
+    return is_unread
 
 
 @jit
-def _hide(
+def _mark_unread_writes(
     event_type: UInt8s,
     event_op: Int32s,
     need: Int64s,
@@ -563,9 +571,9 @@ def _hide(
     invoked_at: Int32s,
     returned_at: Int32s,
     values: int,
-    hides: UInt8s,
+    is_unread: UInt8s,
 ) -> None:
-    """Mark in ``hides`` the answered writes (not compare-and-sets) that no op can have seen.
+    """Mark in ``is_unread`` the answered writes (not compare-and-sets) that no op can have seen.
 
     A write A is certainly overwritten once a write that began after A ended has ended too. So an op
     can have seen A only if it began before that moment, ended after A began, and saw A's value.
@@ -573,18 +581,18 @@ def _hide(
     needed_until = np.full(values + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)
     first, count = 0, 0
-    for at in range(event_type.size):
-        op = np.int64(event_op[at])
-        if event_type[at] == INVOKE and need[op] != ANY:
+    for i in range(event_type.size):
+        op = np.int64(event_op[i])
+        if event_type[i] == INVOKE and need[op] != ANY:
             needed_until[need[op]] = max(needed_until[need[op]], returned_at[op])
-        elif event_type[at] == RETURN and put[op] != ANY:
+        elif event_type[i] == RETURN and put[op] != ANY:
             while first < count and returned_at[waiting[first]] < invoked_at[op]:
                 blind = np.int64(waiting[first])
-                hides[blind] = needed_until[put[blind]] < invoked_at[blind]
+                is_unread[blind] = needed_until[put[blind]] < invoked_at[blind]
                 first += 1
             if need[op] == ANY:
                 waiting[count] = op
                 count += 1
-    for at in range(first, count):
-        blind = np.int64(waiting[at])
-        hides[blind] = needed_until[put[blind]] < invoked_at[blind]
+    for i in range(first, count):
+        blind = np.int64(waiting[i])
+        is_unread[blind] = needed_until[put[blind]] < invoked_at[blind]

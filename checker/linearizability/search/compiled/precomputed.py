@@ -20,12 +20,12 @@ import numpy as np
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
-    ASK,
+    LOOKUP,
 )
 from hearsay.checker.model import Model
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import (
-    UNTOLD,
+    UNREPORTED,
     Add,
     Append,
     Contains,
@@ -61,24 +61,26 @@ class Precomputed:
     steps: KnownSteps
 
 
-def precompute(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
+def precompute(
+    examples: Sequence[Op], model: Model[Any], *, per_element: bool
+) -> Precomputed | None:
     """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
 
-    ``examples`` has one op for each distinct pair of call and answer. ``apart`` says that the model
+    ``examples`` has one op for each distinct pair of call and answer. ``per_element`` says that the model
     is a set whose elements are judged as objects of their own.
     """
     if type(model) is Text:
-        return _of_texts(examples, model)
-    return _of_elements(examples) if apart else None
+        return _text_transitions(examples, model)
+    return _element_transitions(examples) if per_element else None
 
 
-def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
+def _text_transitions(examples: Sequence[Op], model: Text) -> Precomputed:
     pieces: dict[str, list[int]] = {}
     for kind, op in enumerate(examples):
         if isinstance(op.call, Append) and op.call.element:
             pieces.setdefault(str(op.call.element), []).append(kind)
     sizes = sorted({len(piece) for piece in pieces})
-    texts = list(dict.fromkeys(text for text in map(_read, examples) if text is not None))
+    texts = list(dict.fromkeys(text for text in map(_text_read, examples) if text is not None))
     numbers = {text: number for number, text in enumerate(texts)}
     steps: list[tuple[int, int]] = []
     for after, text in enumerate(texts):  # The list grows during the loop.
@@ -89,41 +91,41 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
                     if before == len(texts):
                         texts.append(text[:-size])
                     steps.append((before * len(examples) + kind, after))
-    lost = len(texts)
+    sink = len(texts)
     pairs = []
     for op in examples:
         match op.call:
             case Write(value=written):
-                pairs.append((ANY, numbers.get(str(written), lost)))
+                pairs.append((ANY, numbers.get(str(written), sink)))
             case Append(element=piece) if piece:
-                pairs.append((ANY, ASK))
+                pairs.append((ANY, LOOKUP))
             case Read() if isinstance(op.outcome, Ok):
                 # An answer that is not a text matches no state.
-                answer = _read(op)
-                pairs.append((lost + 1 if answer is None else numbers[answer], ANY))
+                answer = _text_read(op)
+                pairs.append((sink + 1 if answer is None else numbers[answer], ANY))
             case _:
                 pairs.append((ANY, ANY))
     keys, values = np.array(steps, dtype=np.int64).reshape(-1, 2).T.copy()
-    initial = numbers.get(model.initial, lost)
-    known = KnownSteps(keys, values, lost)
+    initial = numbers.get(model.initial, sink)
+    known = KnownSteps(keys, values, sink)
     return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known)
 
 
-def _read(op: Op) -> str | None:
+def _text_read(op: Op) -> str | None:
     """Return the text that a read answered, or None if there is none."""
     if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
         return None
     return text_of(op.outcome)
 
 
-def _found(answer: Value) -> int:
+def _required_state(answer: Value) -> int:
     """Map a set's answer True to ``_PRESENT``, False to ``_ABSENT``, others to ``_NEITHER``."""
-    if answer == UNTOLD:
+    if answer == UNREPORTED:
         return ANY
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
-def _of_elements(examples: Sequence[Op]) -> Precomputed:
+def _element_transitions(examples: Sequence[Op]) -> Precomputed:
     pairs = []
     for op in examples:
         assert isinstance(op.call, Add | Remove | Contains), "expected add, remove or contains"
@@ -131,7 +133,7 @@ def _of_elements(examples: Sequence[Op]) -> Precomputed:
         if isinstance(op.call, Add):
             pairs.append((ANY, _PRESENT))
         else:
-            found = ANY if answer is None else _found(answer.values[0])
+            found = ANY if answer is None else _required_state(answer.values[0])
             pairs.append((found, ANY if isinstance(op.call, Contains) else _ABSENT))
     none = np.zeros(0, dtype=np.int64)
     known = KnownSteps(none, none, _NEITHER)

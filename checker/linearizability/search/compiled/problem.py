@@ -8,7 +8,7 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 
 ANY: Final = -1
 """In ``Problem.need``: the op fits every state.  In ``Problem.put``: it changes no state."""
-ASK: Final = -2
+LOOKUP: Final = -2
 """A marker for "the next state depends on the current one, so look the transition up".
 
 It stands in ``Problem.put``, the array that otherwise holds the state that an op produces.
@@ -33,7 +33,7 @@ LANES_PER_WORD: Final = 4
 LANE_MEMBERS_MAX: Final = 2**15 - 1
 """At most this many indeterminate ops share one 16-bit counter (a *lane*) in a configuration.
 
-The top bit stays 0, so that ``rows._covers`` can subtract four counters at once without a borrow
+The top bit stays 0, so that ``rows._dominates`` can subtract four counters at once without a borrow
 spilling from one into the next.
 """
 
@@ -50,45 +50,45 @@ class Problem(NamedTuple):
         event_type, event_op: The event's type and its op.  An ``EXPIRE`` event has a lane instead.
     Per op:
         kind: A number shared by ops with the same call and answer.
-        certain: True if it was answered.
+        is_answered: True if it was answered.
         observer: True if it never changes the state.
         slot: Its slot, if it was answered; else its lane.
-        returns: The event at which it returns.
-        after: The previous op of its process if that ended just as this one began, else -1.
-        followed: True if another op has it as ``after``.
-        hides: True if it is a write whose value no op can have seen (rule 7 in ``kernel.py``).
-        in_time: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
+        return_event: The event at which it returns.
+        predecessor: The previous op of its process if that ended just as this one began, else -1.
+        has_successor: True if another op has it as ``predecessor``.
+        is_unread: True if it is a write whose value no op can have seen (rule 7 in ``kernel.py``).
+        prior_writes: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
-        asks: A number shared by kinds with the same call, whatever their answers.
+        call_id: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        least_in_time: One entry per reader, in order of invocation: the minimum ``in_time`` of this
+        min_prior_writes: One entry per reader, in order of invocation: the minimum ``prior_writes`` of this
             reader and all later readers of the value.
-        needer_from: The index in ``least_in_time`` at which the value's entries begin.
+        reader_offset: The index in ``min_prior_writes`` at which the value's entries begin.
     Per group:
-        member_from: The offset of the group's ops in ``members``.
+        member_offset: The offset of the group's ops in ``members``.
         members: The ops of all groups, each group in the order of invocation.
     """
 
     event_type: UInt8s
     event_op: Int32s
     kind: Int32s
-    certain: UInt8s
+    is_answered: UInt8s
     observer: UInt8s
     slot: Int32s
-    returns: Int32s
-    after: Int32s
-    followed: UInt8s
-    hides: UInt8s
-    in_time: Int32s
+    return_event: Int32s
+    predecessor: Int32s
+    has_successor: UInt8s
+    is_unread: UInt8s
+    prior_writes: Int32s
     group: Int32s
     need: Int64s
     put: Int64s
-    asks: Int32s
-    needer_from: Int32s
-    least_in_time: Int32s
-    member_from: Int32s
+    call_id: Int32s
+    reader_offset: Int32s
+    min_prior_writes: Int32s
+    member_offset: Int32s
     members: Int32s
 
 
@@ -100,9 +100,9 @@ class Window(NamedTuple):
 
     Per slot:
         slot_op: The op, or -1.
-        better: A bit set of the slots whose ops have the same call and answer, but complete
+        preferred: A bit set of the slots whose ops have the same call and answer, but complete
             earlier. Those ops are linearized first (rule 6 in ``kernel.py``).
-    masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``HIDING`` and ``TIED`` below.
+    masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``UNREAD`` and ``TIED`` below.
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
         lane_count: The number of the lane's ops that were invoked so far.
@@ -110,26 +110,26 @@ class Window(NamedTuple):
             likewise for other values; -1 if there is no such lane.
         slack: Scratch space for comparing two configurations.
     Per value, only for ``REGISTER``:
-        installed: The number of ops invoked so far that write the value.
-        needed: The number of answered ops invoked so far that must see the value.
+        write_count: The number of ops invoked so far that write the value.
+        read_count: The number of answered ops invoked so far that must see the value.
     """
 
     slot_op: Int32s
-    better: Int64s
+    preferred: Int64s
     masks: Int64s
     lane_op: Int32s
     lane_count: Int32s
     lane_writer: Int32s
     slack: Int32s
-    installed: Int32s
-    needed: Int32s
+    write_count: Int32s
+    read_count: Int32s
 
 
 MUTATORS: Final = 0
 """``Window.masks[MUTATORS]`` is the bitmask of the ops in flight that may change the state."""
 OBSERVERS: Final = 1
 """``Window.masks[OBSERVERS]`` is the bitmask of the read-only ops in flight."""
-HIDING: Final = 2
+UNREAD: Final = 2
 """The index in ``Window.masks`` of the bitmask of writes in flight whose value is never read.
 
 The search can *hide* such a write: linearize it just before another write, which overwrites it.
@@ -179,42 +179,42 @@ class Memory(NamedTuple):
     scratch: Int64s
 
 
-class Guess(NamedTuple):
+class DfsProblem(NamedTuple):
     """The history as read-only arrays for the depth-first search, which guesses a linearization.
 
     Per answered op, in the order of invocation:
-        begun, ended: The positions of its invocation and completion in the time order of events.
-        after: The previous op of its process if that ended just as this one began, else -1.
+        invoke_event, return_event: The positions of its invocation and completion in the time order of events.
+        predecessor: The previous op of its process if that ended just as this one began, else -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
-        member_from: The index at which the group's ops begin in the other ``member_`` arrays.
+        member_offset: The index at which the group's ops begin in the other ``member_`` arrays.
     Per op in these groups, in the order of invocation:
-        member_begun, member_after, member_kind: Like ``begun``, ``after`` and ``op_kind``.
+        member_invoke_event, member_predecessor, member_kind: Like ``invoke_event``, ``predecessor`` and ``op_kind``.
     Per kind (ops with the same call and answer):
         need, put: The state before and after, such as 1 and 5 for "cas 1 to 5"; see ``rows.step``.
 
     Only the length of ``bits`` is used: the size of a configuration's bitmask of linearized ops.
     """
 
-    begun: Int32s
-    ended: Int32s
-    after: Int32s
+    invoke_event: Int32s
+    return_event: Int32s
+    predecessor: Int32s
     op_kind: Int32s
     observer: UInt8s
-    member_from: Int32s
-    member_begun: Int32s
-    member_after: Int32s
+    member_offset: Int32s
+    member_invoke_event: Int32s
+    member_predecessor: Int32s
     member_kind: Int32s
     need: Int64s
     put: Int64s
     bits: UInt8s
 
 
-class Tried(NamedTuple):
+class DfsMemory(NamedTuple):
     """Everything that the depth-first search remembers.
 
     ``pool`` has all configurations visited so far. ``deadline`` has for each of them the earliest
-    completion among the ops that are not linearized yet. ``places`` is a hash table of pool indices
+    completion among the ops that are not linearized yet. ``buckets`` is a hash table of pool indices
     plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` says what to
     try next at each stack entry: an answered op, or a group of equal indeterminate ops. The other
     arrays are as in ``Memory``.
@@ -223,7 +223,7 @@ class Tried(NamedTuple):
     scalars: Int64s
     pool: Int64s
     deadline: Int32s
-    places: Int32s
+    buckets: Int32s
     path: Int32s
     choice: Int32s
     step_keys: Int64s
@@ -233,17 +233,17 @@ class Tried(NamedTuple):
 
 
 # The values of ``Memory.pool_flag``.
-PASSED: Final = 0  # The row has not linearized the returning op yet.
+PENDING: Final = 0  # The row has not linearized the returning op yet.
 GOAL: Final = 1  # The row has linearized it.
-COVERED: Final = 2  # The row is redundant: a row at least as good was added later.
+DOMINATED: Final = 2  # The row is redundant: a row at least as good was added later.
 
-# The indices into ``Memory.scalars`` and ``Tried.scalars``.
+# The indices into ``Memory.scalars`` and ``DfsMemory.scalars``.
 EVENT: Final = 0  # The event that comes next.
-ROWS: Final = 1  # Rows in the frontier.
-IN_WAVE: Final = 2  # Set if the pool holds unfinished work for this return.
+FRONTIER_SIZE: Final = 1  # Rows in the frontier.
+IN_EXPANSION: Final = 2  # Set if the pool holds unfinished work for this return.
 SEEDED: Final = 3  # Rows of the frontier that are in the pool already.
 EXPANDED: Final = 4  # Rows of the pool that need no more work.
-POOL: Final = 5  # Rows in the pool.
+POOL_SIZE: Final = 5  # Rows in the pool.
 GOALS: Final = 6  # Pool rows with the flag GOAL.
 EXPLORED: Final = 7  # Configurations made since the search began.
 STAMP: Final = 8  # The number of this return, for ``Memory.stamps``.
@@ -251,17 +251,17 @@ TRAILS: Final = 9  # Entries in use in ``trail_op`` and ``trail_parent``.
 MISSES: Final = 10  # Steps that the kernel lacked.
 TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
-KNOWN: Final = 13  # Steps of the model in the table.
-OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK.
+KNOWN_STEPS: Final = 13  # Steps of the model in the table.
+DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or ASK.
 DEPTH: Final = 15  # Rows on the path of the depth-first search.
 DEADLINE: Final = 16  # The latest deadline that the depth-first search has reached.
-SCALARS: Final = 17
-"""The length of the arrays ``Memory.scalars`` and ``Tried.scalars``."""
+SCALAR_COUNT: Final = 17
+"""The length of the arrays ``Memory.scalars`` and ``DfsMemory.scalars``."""
 
 # The status codes, which say why a kernel returned.
 FINISHED: Final = 0  # All events are explained.
 STUCK: Final = 1  # No row can linearize the op that returns.
-FULL: Final = 2  # The pool needs more rows.
+POOL_FULL: Final = 2  # The pool needs more rows.
 STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
 PAUSED: Final = 4  # The kernel has done the requested amount of work.
 TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.

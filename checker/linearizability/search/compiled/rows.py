@@ -15,27 +15,27 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import bare_inner_jit, bare_jit, inner_jit, jit
+from hearsay.checker.kernels.jit import inner_jit, jit, noalloc_inner_jit, noalloc_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
-    ASK,
     COUNTER,
-    COVERED,
+    DEFAULT_STATE,
+    DOMINATED,
     EXPLORED,
+    FRONTIER_SIZE,
     GOAL,
     GOALS,
-    IN_WAVE,
+    IN_EXPANSION,
     LANE_BITS,
+    LOOKUP,
     MISSES,
-    OTHERWISE,
-    POOL,
-    ROWS,
+    POOL_SIZE,
     STAMP,
     TRAILS,
-    Guess,
+    DfsMemory,
+    DfsProblem,
     Memory,
     Problem,
-    Tried,
     Window,
 )
 from hearsay.histories.columns import Int32s, Int64s
@@ -49,12 +49,12 @@ _GUARDS: Final = -0x7FFF_7FFF_7FFF_8000
 _DE_BRUIJN: Final = np.uint64(0x03F79D71B4CB0A89)
 """A constant in which every window of six bits is unique, so its top six bits reveal how far it was
 shifted (Leiserson, Prokop & Randall 1998)."""
-_NUMBERS: Final = np.zeros(64, dtype=np.int64)
-"""A lookup table from the top six bits of ``_DE_BRUIJN << n`` to n, used by ``lowest``."""
-_NUMBERS[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np.arange(64)
+_DE_BRUIJN_INDEX: Final = np.zeros(64, dtype=np.int64)
+"""A lookup table from the top six bits of ``_DE_BRUIJN << n`` to n, used by ``lowest_bit``."""
+_DE_BRUIJN_INDEX[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np.arange(64)
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def mix(word: int) -> int:
     """Hash a word to a non-negative number with the finalizer of MurmurHash3."""
     bits = np.uint64(word)
@@ -66,20 +66,22 @@ def mix(word: int) -> int:
     return np.int64(bits & np.uint64(0x7FFF_FFFF_FFFF_FFFF))
 
 
-@bare_inner_jit
-def lowest(word: int) -> int:
+@noalloc_inner_jit
+def lowest_bit(word: int) -> int:
     """Return the index of the lowest set bit. ``word`` must not be zero."""
-    return _NUMBERS[np.uint64(word & -word) * _DE_BRUIJN >> np.uint64(58)]
+    return _DE_BRUIJN_INDEX[np.uint64(word & -word) * _DE_BRUIJN >> np.uint64(58)]
 
 
-@bare_inner_jit
-def bit_of(at: int) -> int:
-    """Return the mask for bit ``at`` of a multi-word bitmask, within its 64-bit word."""
-    return np.int64(1) << np.int64(at & 63)
+@noalloc_inner_jit
+def bit_of(i: int) -> int:
+    """Return the mask for bit ``i`` of a multi-word bitmask, within its 64-bit word."""
+    return np.int64(1) << np.int64(i & 63)
 
 
-@bare_inner_jit
-def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int, kind: int) -> int:
+@noalloc_inner_jit
+def step(
+    mode: int, problem: Problem | DfsProblem, memory: Memory | DfsMemory, state: int, kind: int
+) -> int:
     """Apply an operation of this kind to ``state``, and return the next state.
 
     Return ``_BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
@@ -87,7 +89,7 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
     get from the Python model.
 
     For a register, "cas 1 to 5" has ``problem.need[kind]`` 1 and ``problem.put[kind]`` 5. A write
-    has the need ``ANY``, and a read has the put ``ANY``. A put of ``ASK`` means that the next state
+    has the need ``ANY``, and a read has the put ``ANY``. A put of ``LOOKUP`` means that the next state
     is looked up in ``memory``. If ``mode`` is ``COUNTER``, the put is added to the state, and the
     need is compared with the new sum.
     """
@@ -97,17 +99,17 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
         return total if need[kind] == ANY or need[kind] == total else _BLOCKED
     if need[kind] != ANY and need[kind] != state:
         return _BLOCKED
-    if put[kind] != ASK:
+    if put[kind] != LOOKUP:
         return state if put[kind] == ANY else put[kind]
     key = state * np.int64(need.size) + kind
-    last = memory.step_keys.size - 1
-    at = mix(key) & last
-    while memory.step_keys[at] != -1:
-        if memory.step_keys[at] == key:
-            return memory.step_values[at]
-        at = (at + 1) & last
-    if memory.scalars[OTHERWISE] != ASK:
-        return memory.scalars[OTHERWISE]
+    mask = memory.step_keys.size - 1
+    i = mix(key) & mask
+    while memory.step_keys[i] != -1:
+        if memory.step_keys[i] == key:
+            return memory.step_values[i]
+        i = (i + 1) & mask
+    if memory.scalars[DEFAULT_STATE] != LOOKUP:
+        return memory.scalars[DEFAULT_STATE]
     count = memory.scalars[MISSES]
     if count < memory.misses.size:
         memory.misses[count] = key
@@ -115,15 +117,15 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
     return _MISSING
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def copy(target: Int64s, source: Int64s) -> None:
     """Copy an array word by word, because numba allocates memory for a slice assignment."""
-    for at in range(source.size):
-        target[at] = source[at]
+    for i in range(source.size):
+        target[i] = source[i]
 
 
-@bare_inner_jit
-def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
+@noalloc_inner_jit
+def _dominates(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether the configuration ``better`` makes the configuration ``worse`` redundant.
 
     The caller has checked that they have the same state and have linearized the same answered
@@ -131,20 +133,20 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
     - ``better`` has linearized every read that ``worse`` has.
     - For each indeterminate op that is still unused in ``worse``, ``better`` has an unused op that
-      can do the same (see ``_makes_up``).
+      can do the same (see ``_has_substitutes``).
     """
-    for at in range(1 + words, 1 + 2 * words):
-        if better[at] & ~worse[at]:
+    for i in range(1 + words, 1 + 2 * words):
+        if better[i] & ~worse[i]:
             return False
-    for at in range(1 + 2 * words, better.size):
+    for i in range(1 + 2 * words, better.size):
         # One subtraction compares four lanes: it clears a guard bit where ``better`` used more.
-        if ((worse[at] | _GUARDS) - better[at]) & _GUARDS != _GUARDS:
-            return _makes_up(window, better, worse, words)
+        if ((worse[i] | _GUARDS) - better[i]) & _GUARDS != _GUARDS:
+            return _has_substitutes(window, better, worse, words)
     return True
 
 
-@bare_inner_jit
-def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
+@noalloc_inner_jit
+def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether ``better`` has indeterminate ops left that can do all that ``worse``'s can.
 
     Both are configurations, and an op is *left* if it is not linearized yet. For example, if
@@ -157,25 +159,25 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
     for lane in range(slack.size):
         slack[lane] = 0
     for lane in range(slack.size):
-        place = 1 + 2 * words + (lane >> 2)
+        word = 1 + 2 * words + (lane >> 2)
         shift = np.int64(LANE_BITS * (lane & 3))
-        more = (better[place] >> shift & 0x7FFF) - (worse[place] >> shift & 0x7FFF)
+        excess = (better[word] >> shift & 0x7FFF) - (worse[word] >> shift & 0x7FFF)
         writer = window.lane_writer[lane]
-        if more > 0 and writer < 0:
+        if excess > 0 and writer < 0:
             return False
-        if writer == lane or more > 0:
-            slack[writer] -= more
+        if writer == lane or excess > 0:
+            slack[writer] -= excess
     for lane in range(slack.size):
         if slack[lane] < 0:
             return False
     return True
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
-    Configurations that ``row`` makes redundant are marked ``COVERED``. Return the new index in the
+    Configurations that ``row`` makes redundant are marked ``DOMINATED``. Return the new index in the
     pool, -1 if ``row`` is itself redundant, or -2 if the pool is full.
 
     Args:
@@ -183,85 +185,85 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
         words: The number of 64-bit words in each bitmask of a configuration.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
-    home = _home(memory, row, flag, words)
-    first = memory.heads[home] if memory.stamps[home] == scalars[STAMP] else -1
-    at = first
-    while at != -1:
-        alike = pool_flag[at] == flag and _is_alike(pool[at], row, words)
-        if alike and _covers(window, pool[at], row, words):
+    bucket = _bucket_of(memory, row, flag, words)
+    first = memory.heads[bucket] if memory.stamps[bucket] == scalars[STAMP] else -1
+    i = first
+    while i != -1:
+        same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
+        if same_key and _dominates(window, pool[i], row, words):
             return -1
-        at = memory.pool_next[at]
-    if scalars[POOL] == pool.shape[0]:
+        i = memory.pool_next[i]
+    if scalars[POOL_SIZE] == pool.shape[0]:
         return -2
-    at = first
-    while at != -1:
-        alike = pool_flag[at] == flag and _is_alike(pool[at], row, words)
-        if alike and _covers(window, row, pool[at], words):
-            pool_flag[at] = COVERED
+    i = first
+    while i != -1:
+        same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
+        if same_key and _dominates(window, row, pool[i], words):
+            pool_flag[i] = DOMINATED
             scalars[GOALS] -= flag == GOAL
-        at = memory.pool_next[at]
-    at = scalars[POOL]
-    copy(pool[at], row)
-    pool_flag[at] = flag
-    memory.pool_next[at] = first
-    memory.heads[home] = at
-    memory.stamps[home] = scalars[STAMP]
-    scalars[POOL] = at + 1
+        i = memory.pool_next[i]
+    i = scalars[POOL_SIZE]
+    copy(pool[i], row)
+    pool_flag[i] = flag
+    memory.pool_next[i] = first
+    memory.heads[bucket] = i
+    memory.stamps[bucket] = scalars[STAMP]
+    scalars[POOL_SIZE] = i + 1
     scalars[EXPLORED] += 1
     scalars[GOALS] += flag == GOAL
-    return at
+    return i
 
 
-@bare_inner_jit
-def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
+@noalloc_inner_jit
+def _bucket_of(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
     key = row[0] * 2 + flag
-    for at in range(1, 1 + words):
-        key = mix(key) ^ row[at]
+    for i in range(1, 1 + words):
+        key = mix(key) ^ row[i]
     return mix(key) & (memory.heads.size - 1)
 
 
-@bare_inner_jit
-def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
+@noalloc_inner_jit
+def _has_same_key(one: Int64s, other: Int64s, words: int) -> bool:
     """Return whether two configurations agree on the state and on the answered writes done.
 
     The state is word 0. The next ``words`` words have a bit for each answered op in flight that may
     change the state; the bit is set once the op is linearized.
     """
-    for at in range(1 + words):
-        if one[at] != other[at]:
+    for i in range(1 + words):
+        if one[i] != other[i]:
             return False
     return True
 
 
-@bare_jit
+@noalloc_jit
 def rehash(memory: Memory, words: int) -> None:
     """Rebuild the hash table of the configurations in ``memory.pool``, after the pool has grown."""
     scalars = memory.scalars
-    for at in range(scalars[POOL]):
-        if memory.pool_flag[at] == COVERED:
+    for i in range(scalars[POOL_SIZE]):
+        if memory.pool_flag[i] == DOMINATED:
             continue
-        home = _home(memory, memory.pool[at], memory.pool_flag[at], words)
-        known = memory.stamps[home] == scalars[STAMP]
-        memory.pool_next[at] = memory.heads[home] if known else -1
-        memory.heads[home] = at
-        memory.stamps[home] = scalars[STAMP]
+        bucket = _bucket_of(memory, memory.pool[i], memory.pool_flag[i], words)
+        known = memory.stamps[bucket] == scalars[STAMP]
+        memory.pool_next[i] = memory.heads[bucket] if known else -1
+        memory.heads[bucket] = i
+        memory.stamps[bucket] = scalars[STAMP]
 
 
-@bare_jit
-def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
+@noalloc_jit
+def insert_steps(memory: Memory | DfsMemory, keys: Int64s, values: Int64s) -> None:
     """Add state transitions to the hash table in ``memory``, which must have room for them."""
-    last = memory.step_keys.size - 1
+    mask = memory.step_keys.size - 1
     for number in range(keys.size):
-        at = mix(keys[number]) & last
-        while memory.step_keys[at] != -1 and memory.step_keys[at] != keys[number]:
-            at = (at + 1) & last
-        memory.step_keys[at] = keys[number]
-        memory.step_values[at] = values[number]
+        i = mix(keys[number]) & mask
+        while memory.step_keys[i] != -1 and memory.step_keys[i] != keys[number]:
+            i = (i + 1) & mask
+        memory.step_keys[i] = keys[number]
+        memory.step_values[i] = values[number]
 
 
 @jit
-def compact(memory: Memory, roots: Int32s) -> None:
+def compact_trails(memory: Memory, roots: Int32s) -> None:
     """Free the unused entries of the recorded linearizations, and renumber the rest.
 
     The linearizations are linked lists in ``memory.trail_op``. An entry is in use if it is
@@ -270,52 +272,52 @@ def compact(memory: Memory, roots: Int32s) -> None:
     scalars = memory.scalars
     count = scalars[TRAILS]
     # The extra entry is for trail -1, the empty order: it must stay -1.
-    moved = np.full(count + 1, -1, dtype=np.int32)
-    for at in range(scalars[ROWS]):
-        _mark(memory, moved, memory.frontier_trail[at])
-    if scalars[IN_WAVE]:
-        for at in range(scalars[POOL]):
-            _mark(memory, moved, memory.pool_trail[at])
-    for at in range(roots.size):
-        _mark(memory, moved, roots[at])
+    new_index = np.full(count + 1, -1, dtype=np.int32)
+    for i in range(scalars[FRONTIER_SIZE]):
+        _mark(memory, new_index, memory.frontier_trail[i])
+    if scalars[IN_EXPANSION]:
+        for i in range(scalars[POOL_SIZE]):
+            _mark(memory, new_index, memory.pool_trail[i])
+    for i in range(roots.size):
+        _mark(memory, new_index, roots[i])
     kept = 0
-    for at in range(count):
-        if moved[at] >= 0:
-            memory.trail_op[kept] = memory.trail_op[at]
-            parent = memory.trail_parent[at]
-            memory.trail_parent[kept] = moved[parent] if parent >= 0 else -1
-            moved[at] = kept
+    for i in range(count):
+        if new_index[i] >= 0:
+            memory.trail_op[kept] = memory.trail_op[i]
+            parent = memory.trail_parent[i]
+            memory.trail_parent[kept] = new_index[parent] if parent >= 0 else -1
+            new_index[i] = kept
             kept += 1
-    for at in range(roots.size):
-        roots[at] = moved[roots[at]]
-    for at in range(scalars[ROWS]):
-        memory.frontier_trail[at] = moved[memory.frontier_trail[at]]
-    if scalars[IN_WAVE]:
-        for at in range(scalars[POOL]):
-            memory.pool_trail[at] = moved[memory.pool_trail[at]]
+    for i in range(roots.size):
+        roots[i] = new_index[roots[i]]
+    for i in range(scalars[FRONTIER_SIZE]):
+        memory.frontier_trail[i] = new_index[memory.frontier_trail[i]]
+    if scalars[IN_EXPANSION]:
+        for i in range(scalars[POOL_SIZE]):
+            memory.pool_trail[i] = new_index[memory.pool_trail[i]]
     scalars[TRAILS] = kept
 
 
 @inner_jit
-def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
-    """Mark one linked list of ops as in use: the mark phase of the garbage collector ``compact``.
+def _mark(memory: Memory, new_index: Int32s, trail: int) -> None:
+    """Mark one linked list of ops as in use: the mark phase of the garbage collector ``compact_trails``.
 
-    Follow ``memory.trail_parent`` from the index ``trail``, and set ``moved[i]`` to 0 for each
+    Follow ``memory.trail_parent`` from the index ``trail``, and set ``new_index[i]`` to 0 for each
     index i on the way. Unmarked indices have -1.
     """
-    while trail >= 0 and moved[trail] < 0:
-        moved[trail] = 0
+    while trail >= 0 and new_index[trail] < 0:
+        new_index[trail] = 0
         trail = memory.trail_parent[trail]
 
 
-@bare_inner_jit
+@noalloc_inner_jit
 def append_to_trail(memory: Memory, trail: int, op: int) -> int:
     """Append ``op`` to a recorded linearization, and return the index of the new entry.
 
     The linearization is a linked list whose last entry so far is ``memory.trail_op[trail]``.
     """
-    at = memory.scalars[TRAILS]
-    memory.trail_op[at] = op
-    memory.trail_parent[at] = trail
-    memory.scalars[TRAILS] = at + 1
-    return at
+    i = memory.scalars[TRAILS]
+    memory.trail_op[i] = op
+    memory.trail_parent[i] = trail
+    memory.scalars[TRAILS] = i + 1
+    return i

@@ -14,7 +14,7 @@ from hearsay.checker.linearizability.search.compiled.counterexample import Compi
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.checker.linearizability.search.compiled.steps import STEP_COSTS
+from hearsay.checker.linearizability.search.compiled.steps import MODEL_STEP_COST
 from hearsay.checker.linearizability.search.search import (
     DeadEnd,
     SearchCounterexample,
@@ -24,10 +24,10 @@ from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.columns import Columns, Int64s
 from hearsay.histories.op import FOREVER, Op, replace_fields
 
-_OPEN: Final = Indeterminate("in flight at the start or end of the interval shown")
+_INDETERMINATE: Final = Indeterminate("in flight at the start or end of the interval shown")
 
 
-def search_window(
+def search_compiled(
     ops: Sequence[Op],
     model: Model[State],
     budget: Budget,
@@ -47,7 +47,7 @@ def search_window(
     linearization.
     """
     # Objects that are judged separately have no common order, and no first impossible answer.
-    encoded = encode(ops, model, columns, apart=looks_ahead and not traced)
+    encoded = encode(ops, model, columns, per_element=looks_ahead and not traced)
     answer = decide(
         encoded.operations, budget, step=encoded.steps, traced=traced, look_ahead=looks_ahead
     )
@@ -57,26 +57,26 @@ def search_window(
                 answer,
                 order=lambda: np.array(_indices(ops, encoded, order().tolist()), dtype=np.int64),
             )
-        case CompiledCounterexample(row=row, returned=returned, within=within):
+        case CompiledCounterexample(row=row, returned=returned, excerpt=excerpt):
             op = ops[encoded.rows[row]]
-            known = _known_ends(encoded, answer)
+            printable = _with_printable_ends(encoded, answer)
             return SearchCounterexample(
                 op=op,
                 explained=returned,
-                dead_ends=_dead_ends(ops, encoded, model, op, known),
-                nearby=None if within is None else Nearby(ops, encoded, model, *within),
-                all_ends=known.all_ends,
+                dead_ends=_dead_ends(ops, encoded, model, op, printable),
+                excerpt=None if excerpt is None else CompiledExcerpt(ops, encoded, model, *excerpt),
+                has_all_dead_ends=printable.has_all_dead_ends,
             )
-        case Undecided(at=row):
-            return replace(answer, at=ops[encoded.rows[row]].index)
+        case Undecided(op_index=row):
+            return replace(answer, op_index=ops[encoded.rows[row]].index)
         case _:
             assert_never(answer)
 
 
-class Nearby(Generic[State]):
+class CompiledExcerpt(Generic[State]):
     """A short excerpt of the history that is a violation by itself, found around a dead end.
 
-    This is the compiled search's implementation of ``Stretch``.
+    This is the compiled search's implementation of ``Excerpt``.
     """
 
     def __init__(
@@ -87,36 +87,36 @@ class Nearby(Generic[State]):
         rows: Int64s,
         part: Operations,
     ) -> None:
-        self._whole = ops
+        self._all_ops = ops
         self._encoded = encoded
         self._model = model
         self._rows = rows
         self._part = part
-        self.left_open = False
-        open_ones = (part.completed == FOREVER).tolist()
+        self.gave_up = False
+        indeterminate = (part.completed == FOREVER).tolist()
         self.ops = [
-            replace_fields(op, outcome=_OPEN, completed=FOREVER) if is_open else op
-            for op, is_open in zip(self._original(range(rows.size)), open_ones, strict=True)
+            replace_fields(op, outcome=_INDETERMINATE, completed=FOREVER) if is_open else op
+            for op, is_open in zip(self._original(range(rows.size)), indeterminate, strict=True)
         ]
 
     def _original(self, positions: Sequence[int]) -> list[Op]:
-        return [self._whole[self._encoded.rows[self._rows[at]]] for at in positions]
+        return [self._all_ops[self._encoded.rows[self._rows[i]]] for i in positions]
 
     def counterexample(
         self, positions: Sequence[int], budget: Budget
     ) -> SearchCounterexample | None:
-        part = self._part.only(np.array(positions, dtype=np.int64))
+        part = self._part.select(np.array(positions, dtype=np.int64))
         answer = decide_from_any_value(part, budget, look_ahead=False)
-        self.left_open |= isinstance(answer, Undecided)
+        self.gave_up |= isinstance(answer, Undecided)
         if not isinstance(answer, CompiledCounterexample):
             return None
         op = self._original(positions)[answer.row]
-        known = _known_ends(self._encoded, answer)
+        printable = _with_printable_ends(self._encoded, answer)
         return SearchCounterexample(
             op=op,
             explained=answer.returned,
-            dead_ends=_dead_ends(self._whole, self._encoded, self._model, op, known),
-            all_ends=known.all_ends,
+            dead_ends=_dead_ends(self._all_ops, self._encoded, self._model, op, printable),
+            has_all_dead_ends=printable.has_all_dead_ends,
         )
 
 
@@ -125,16 +125,16 @@ class Refuter(Generic[State]):
 
     def __init__(self, ops: Sequence[Op], model: Model[State]) -> None:
         self._encoded = encode(ops, model)
-        self._place = np.full(len(ops), -1, dtype=np.int64)
-        self._place[self._encoded.rows] = np.arange(self._encoded.rows.size)
+        self._row_of = np.full(len(ops), -1, dtype=np.int64)
+        self._row_of[self._encoded.rows] = np.arange(self._encoded.rows.size)
         self.work = 0
-        """The effort so far: 1 per op or configuration, ``STEP_COSTS`` per call of the model."""
+        """The effort so far: 1 per op or configuration, ``MODEL_STEP_COST`` per call of the model."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
         """Return whether the ops at these sorted positions are a violation; None if unknown."""
-        rows = self._place[list(positions)]
+        rows = self._row_of[list(positions)]
         # Failed operations have no row.
-        part = self._encoded.operations.only(rows[rows >= 0])
+        part = self._encoded.operations.select(rows[rows >= 0])
         steps = self._encoded.steps
         answer = decide(part, budget, step=None if steps is None else self._step)
         self.work += rows.size + answer.configurations
@@ -142,7 +142,7 @@ class Refuter(Generic[State]):
 
     def _step(self, state: int, kind: int) -> int:
         assert self._encoded.steps is not None
-        self.work += STEP_COSTS
+        self.work += MODEL_STEP_COST
         return self._encoded.steps(state, kind)
 
 
@@ -150,19 +150,19 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
     return tuple(ops[encoded.rows[row]].index for row in rows)
 
 
-def _known_ends(
+def _with_printable_ends(
     encoded: Encoded[State], counterexample: CompiledCounterexample
 ) -> CompiledCounterexample:
-    """Return ``counterexample`` with only those final states (``ends``) that a report can print.
+    """Return ``counterexample`` with only those final states (``dead_ends``) that a report can print.
 
     A state number past the end of ``encoded.states`` cannot be printed, because it stands for many
     model states at once, such as all strings that are not a prefix of any read's answer.
     """
     if encoded.states is None:
         return counterexample
-    known = tuple(end for end in counterexample.ends if end[0] < len(encoded.states))
-    all_ends = counterexample.all_ends and len(known) == len(counterexample.ends)
-    return replace(counterexample, ends=known, all_ends=all_ends)
+    printable = tuple(end for end in counterexample.dead_ends if end[0] < len(encoded.states))
+    all_ends = counterexample.has_all_dead_ends and len(printable) == len(counterexample.dead_ends)
+    return replace(counterexample, dead_ends=printable, has_all_dead_ends=all_ends)
 
 
 def _dead_ends(
@@ -174,7 +174,7 @@ def _dead_ends(
 ) -> tuple[DeadEnd, ...]:
     assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
     ends: list[DeadEnd] = []
-    for number, order in counterexample.ends:
+    for number, order in counterexample.dead_ends:
         state = encoded.state(number)
         after = model.step(state, op.call, op.outcome)
         if isinstance(after, Inconsistent):

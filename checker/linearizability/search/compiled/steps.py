@@ -9,28 +9,28 @@ import numpy as np
 
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import (
-    ASK,
-    KNOWN,
+    DEFAULT_STATE,
+    KNOWN_STEPS,
+    LOOKUP,
     MISSES,
-    OTHERWISE,
+    DfsMemory,
     Memory,
-    Tried,
 )
-from hearsay.checker.linearizability.search.compiled.rows import learn
+from hearsay.checker.linearizability.search.compiled.rows import insert_steps
 from hearsay.histories.columns import Int64s
 
 Step: TypeAlias = Callable[[int, int], int]
 """Maps (state, kind of op) to the next state, all as numbers; -1 if the answer does not fit."""
 
-STEPS_AT_FIRST: Final = 1 << 12
+INITIAL_STEPS: Final = 1 << 12
 MISSES_MAX: Final = 1 << 12
-STEP_COSTS: Final = 50
+MODEL_STEP_COST: Final = 50
 """A kernel can try about this many configurations in the time of one call of the Python model."""
 
-_Table = TypeVar("_Table", Memory, Tried)
+_Table = TypeVar("_Table", Memory, DfsMemory)
 
 
-def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
+def add_missing_steps(memory: _Table, kinds: int, step: Step) -> _Table:
     """Ask the model for the transitions that the kernel lacked; return ``memory`` with them added.
 
     ``kinds`` is the number of distinct (call, answer) pairs among the ops.
@@ -43,25 +43,25 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
         (step(int(key) // kinds, int(key) % kinds) for key in keys), np.int64, keys.size
     )
     scalars[MISSES] = 0
-    return _learned(memory, keys, values)
+    return _add_steps(memory, keys, values)
 
 
-def with_known(memory: _Table, known: KnownSteps | None) -> _Table:
+def add_known_steps(memory: _Table, known: KnownSteps | None) -> _Table:
     """Load precomputed state transitions into ``memory``, and return it.
 
     If ``known`` is None, the kernel will instead ask for each transition when it needs it.
     """
-    memory.scalars[OTHERWISE] = ASK if known is None else known.otherwise
-    return memory if known is None else _learned(memory, known.keys, known.values)
+    memory.scalars[DEFAULT_STATE] = LOOKUP if known is None else known.default
+    return memory if known is None else _add_steps(memory, known.keys, known.values)
 
 
-def _learned(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
+def _add_steps(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
     """Add transitions to the hash table in ``memory``; return ``memory``, enlarged if necessary.
 
     Each key encodes a state and a kind of op, and its value is the next state.
     """
-    memory.scalars[KNOWN] += keys.size
-    needed = 2 * int(memory.scalars[KNOWN])
+    memory.scalars[KNOWN_STEPS] += keys.size
+    needed = 2 * int(memory.scalars[KNOWN_STEPS])
     if needed > memory.step_keys.size:
         size = 4 * memory.step_keys.size
         while needed > size:
@@ -72,6 +72,6 @@ def _learned(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
             step_values=np.zeros(size, dtype=np.int64),
         )
         known = old.step_keys >= 0
-        learn(memory, old.step_keys[known], old.step_values[known])
-    learn(memory, keys, values)
+        insert_steps(memory, old.step_keys[known], old.step_values[known])
+    insert_steps(memory, keys, values)
     return memory

@@ -18,7 +18,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 from hearsay.system_under_test.processes.errors import LiveError
 
 
-def known_cluster(configuration: Path | None, data: Path) -> Configuration:
+def find_configuration(configuration: Path | None, data: Path) -> Configuration:
     """Read the file ``configuration``, or else the one in ``data`` or the current directory.
 
     Raises:

@@ -17,9 +17,9 @@ from rich.table import Table
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
-from hearsay.cli.streams import is_unread
+from hearsay.cli.streams import is_stdout_broken
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.discovery import known_cluster
+from hearsay.lab.cli.cluster.discovery import find_configuration
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -33,7 +33,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 
-ASK_TIMEOUT_S: Final = 1.0
+STATUS_TIMEOUT_S: Final = 1.0
 WATCH_INTERVAL_S: Final = 0.5
 
 Statuses = Mapping[NodeId, Status | None]
@@ -49,31 +49,31 @@ def status(data: Path, configuration: Path | None, *, watch: bool, as_json: bool
         BadInput: The configuration file is missing or wrong.
     """
     try:
-        known = known_cluster(configuration, data)
-        return asyncio.run(_show(known, watch=watch, as_json=as_json))
+        config = find_configuration(configuration, data)
+        return asyncio.run(_show(config, watch=watch, as_json=as_json))
     except ConfigurationError as error:
         raise BadInput(str(error)) from error
 
 
 async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> ExitCode:
     stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     console = Terminal()
     connections = Connections(configuration.addresses, configuration.cluster)
-    redrawn = Live(console=console, auto_refresh=False) if watch and not as_json else None
+    live = Live(console=console, auto_refresh=False) if watch and not as_json else None
     answered = False
     try:
-        with redrawn or contextlib.nullcontext():
-            async for statuses in _looks(connections, stop, watch=watch):
+        with live or contextlib.nullcontext():
+            async for statuses in _poll_statuses(connections, stop, watch=watch):
                 answered = any(answer is not None for answer in statuses.values())
                 if as_json:
                     print(as_json_line(statuses), flush=True)
-                elif redrawn is None:
+                elif live is None:
                     console.print(status_table(statuses))
                 else:
-                    redrawn.update(console.lay_out(status_table(statuses)), refresh=True)
-                if is_unread():
+                    live.update(console.lay_out(status_table(statuses)), refresh=True)
+                if is_stdout_broken():
                     stop.set()
     finally:
         await connections.close()
@@ -91,13 +91,13 @@ async def has_held_an_election(configuration: Configuration) -> bool:
     """Return whether any node reports a term above 0."""
     connections = Connections(configuration.addresses, configuration.cluster)
     try:
-        asked = (_ask(connections, node, RequestId(1)) for node in connections.nodes)
-        return any(status and status.term for status in await asyncio.gather(*asked))
+        queries = (_query_status(connections, node, RequestId(1)) for node in connections.nodes)
+        return any(status and status.term for status in await asyncio.gather(*queries))
     finally:
         await connections.close()
 
 
-async def _looks(
+async def _poll_statuses(
     connections: Connections, stop: asyncio.Event, *, watch: bool
 ) -> AsyncIterator[Statuses]:
     """Yield the status of every node, including nodes that are known only to their peers.
@@ -107,12 +107,14 @@ async def _looks(
     requests = itertools.count(1)
     while True:
         statuses: dict[NodeId, Status | None] = {}
-        while unasked := [node for node in connections.nodes if node not in statuses]:
-            asked = (_ask(connections, node, RequestId(next(requests))) for node in unasked)
-            statuses |= zip(unasked, await asyncio.gather(*asked), strict=True)
+        while pending := [node for node in connections.nodes if node not in statuses]:
+            queries = (
+                _query_status(connections, node, RequestId(next(requests))) for node in pending
+            )
+            statuses |= zip(pending, await asyncio.gather(*queries), strict=True)
             for answer in statuses.values():
                 if answer is not None:
-                    await connections.learn(answer.membership.addresses)
+                    await connections.update_addresses(answer.membership.addresses)
         yield statuses
         if not watch:
             return
@@ -122,10 +124,12 @@ async def _looks(
                 return
 
 
-async def _ask(connections: Connections, node: NodeId, request: RequestId) -> Status | None:
-    question = Message("status", node, request, Term(0), (), GetStatus())
+async def _query_status(
+    connections: Connections, node: NodeId, request: RequestId
+) -> Status | None:
+    message = Message("status", node, request, Term(0), (), GetStatus())
     try:
-        answer = await connections.ask(question, ASK_TIMEOUT_S)
+        answer = await connections.request(message, STATUS_TIMEOUT_S)
     except (NotConnected, NoAnswer, CodecError):
         return None
     return answer.body if isinstance(answer.body, Status) else None
@@ -173,18 +177,20 @@ def _role(node: NodeId, status: Status, membership: Membership) -> str:
 
 def as_json_line(statuses: Statuses) -> str:
     """Return ``{"nodes": {"n0": {...}, "n1": null}}``, with null for a silent node."""
-    nodes = {node: status and _named(status) for node, status in statuses.items()}
+    nodes = {node: status and _to_jsonable(status) for node, status in statuses.items()}
     return msgspec.json.encode({"nodes": nodes}).decode()
 
 
-def _named(value: object) -> object:
+def _to_jsonable(value: object) -> object:
     """Convert ``value`` to JSON-ready data; a ``Position`` becomes a dict rather than a list."""
     match value:
         case msgspec.Struct():
-            return {name: _named(part) for name, part in msgspec.structs.asdict(value).items()}
+            return {
+                name: _to_jsonable(part) for name, part in msgspec.structs.asdict(value).items()
+            }
         case Position():
             return value._asdict()
         case tuple():
-            return [_named(part) for part in value]
+            return [_to_jsonable(part) for part in value]
         case _:
             return value

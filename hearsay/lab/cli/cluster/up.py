@@ -11,13 +11,13 @@ from pathlib import Path
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import replace_file, writing
+from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.base.names import NodeId
 from hearsay.base.operating_system import require_linux
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.discovery import as_command_errors, known_cluster
+from hearsay.lab.cli.cluster.discovery import as_command_errors, find_configuration
 from hearsay.lab.cli.cluster.status import has_held_an_election
-from hearsay.runs.limits import not_a_bug
+from hearsay.runs.limits import unknown_bug_message
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     GatewayProcess,
@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.ports import ReservedPort
 
 
@@ -55,21 +55,21 @@ def up(
     """
     require_linux()
     if bug is not None and bug not in BUG_NAMES:
-        raise BadOption("--bug", not_a_bug(bug, BUG_NAMES))
-    with writing(data), as_command_errors(), ExitStack() as reserved:
+        raise BadOption("--bug", unknown_bug_message(bug, BUG_NAMES))
+    with wrap_os_errors(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
             given = load_configuration(configuration)
             copy = replace(given, file=data / FILE_NAME)
             if configuration.resolve() != copy.file.resolve():
-                _write(copy)
+                _write_configuration(copy)
             return _run_all(copy, data, bug, rebuild=rebuild)
         ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(nodes)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
-        chosen = Configuration(data / FILE_NAME, "hand", addresses, gateway)
-        _write(chosen)
-        return _run_all(chosen, data, bug, rebuild=rebuild)
+        config = Configuration(data / FILE_NAME, "hand", addresses, gateway)
+        _write_configuration(config)
+        return _run_all(config, data, bug, rebuild=rebuild)
 
 
 def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool) -> ExitCode:
@@ -79,58 +79,58 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     So if the cluster has already held an election, such a node catches up before it votes.
     """
     require_linux()
-    with writing(data), as_command_errors():
-        known = known_cluster(configuration, data)
+    with wrap_os_errors(data), as_command_errors():
+        config = find_configuration(configuration, data)
         node = NodeId(name)
-        known.node_config(node)
-        if node not in known.first_members:
-            raise BadInput(f'{known.file}: "members" lacks {node}; add it there, or name a member')
+        config.node_config(node)
+        if node not in config.initial_members:
+            raise BadInput(f'{config.file}: "members" lacks {node}; add it there, or name a member')
         if not rebuild and not (data / node / IDENTITY).exists():
-            if _mark(data, node).exists():
+            if _started_marker(data, node).exists():
                 raise BadInput(
                     f"{data}: {node} has run before, but its data are missing:"
                     " --rebuild restores them from the other nodes"
                 )
-            rebuild = asyncio.run(has_held_an_election(known))
+            rebuild = asyncio.run(has_held_an_election(config))
             how = "copies the others' data before it votes" if rebuild else "starts as a new node"
             Terminal().print(f"{node} has no data, so it {how}.")
-        return asyncio.run(_serve(known, data, (node,), rebuild=rebuild))
+        return asyncio.run(_serve(config, data, (node,), rebuild=rebuild))
 
 
 def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
     """Run the HTTP gateway until Ctrl-C.  Raises the same errors as ``up``."""
     require_linux()
-    with writing(data), as_command_errors():
-        known = known_cluster(configuration, data)
-        if known.gateway is None:
+    with wrap_os_errors(data), as_command_errors():
+        config = find_configuration(configuration, data)
+        if config.gateway is None:
             example = '"gateway": {"address": "127.0.0.1:8000"}'
             raise ConfigurationError(
-                known.file, "gateway", f"is missing; add {example} to this file"
+                config.file, "gateway", f"is missing; add {example} to this file"
             )
         data.mkdir(parents=True, exist_ok=True)
-        return asyncio.run(_serve(known, data, (), with_gateway=True))
+        return asyncio.run(_serve(config, data, (), with_gateway=True))
 
 
-def _write(chosen: Configuration) -> None:
+def _write_configuration(config: Configuration) -> None:
     """Write the configuration file; raise ``BadInput`` rather than replace another cluster's."""
-    other = load_configuration(chosen.file).cluster if chosen.file.exists() else chosen.cluster
-    if other != chosen.cluster:
+    other = load_configuration(config.file).cluster if config.file.exists() else config.cluster
+    if other != config.cluster:
         raise BadInput(
-            f"{chosen.file}: describes the cluster {other!r}, and would be overwritten; name this"
+            f"{config.file}: describes the cluster {other!r}, and would be overwritten; name this"
             " file to run that cluster, or choose another folder with --data"
         )
-    replace_file(chosen.file, chosen.encode())
+    write_atomically(config.file, config.encode())
 
 
-def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
-    nodes = known.first_members
-    has_gateway = known.gateway is not None
+def _run_all(config: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
+    nodes = config.initial_members
+    has_gateway = config.gateway is not None
     if _is_new(nodes, data, rebuild=rebuild):
         Terminal().print("The cluster is new and empty.")
-    return asyncio.run(_serve(known, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
+    return asyncio.run(_serve(config, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
 
 
-def _mark(data: Path, node: NodeId) -> Path:
+def _started_marker(data: Path, node: NodeId) -> Path:
     """Return the path of the marker file that records that ``node`` has run before.
 
     It lies outside the node's directory, so it survives the loss of that directory.
@@ -139,7 +139,7 @@ def _mark(data: Path, node: NodeId) -> Path:
 
 
 async def _serve(
-    known: Configuration,
+    config: Configuration,
     data: Path,
     nodes: Sequence[NodeId],
     bug: str | None = None,
@@ -152,7 +152,7 @@ async def _serve(
     stop = asyncio.Event()
     alive = len(nodes) + with_gateway
 
-    def died(death: Death) -> None:
+    def on_death(death: UnexpectedExit) -> None:
         nonlocal alive
         console.print(str(death), style="red")
         alive -= 1
@@ -162,24 +162,24 @@ async def _serve(
     specs = [
         NodeSpec(
             id=node,
-            address=known.addresses[node],
-            peers={n: a for n, a in known.addresses.items() if n != node},
+            address=config.addresses[node],
+            peers={n: a for n, a in config.addresses.items() if n != node},
             directory=data / node,
-            timing=known.timing,
-            topology=known.topology,
+            timing=config.timing,
+            topology=config.topology,
             bug=bug,
-            members=known.members,
+            members=config.members,
         )
         for node in nodes
     ]
-    cluster = ClusterProcesses(known.cluster, specs, died, console.print)
-    gateway = GatewayProcess(known.file, data / "gateway.log", died, bug=bug)
+    cluster = ClusterProcesses(config.cluster, specs, on_death, console.print)
+    gateway = GatewayProcess(config.file, data / "gateway.log", on_death, bug=bug)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)
     try:
         for node, started in (await cluster.start_all(rebuild=rebuild)).items():
-            _mark(data, node).touch()
+            _started_marker(data, node).touch()
             console.print(f"{node}  {started.address}")
         if with_gateway:
             console.print(f"gateway  http://{await gateway.start()}")
@@ -199,16 +199,16 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
         BadInput: No node has data, and ``rebuild`` is set. An empty cluster would silently replace
             the old one.
     """
-    ran = {node: (data / node / IDENTITY).exists() for node in nodes}
-    lost = [node for node, has_run in ran.items() if not has_run]
-    if lost and any(ran.values()) and not rebuild:
+    has_data = {node: (data / node / IDENTITY).exists() for node in nodes}
+    lost = [node for node, has_run in has_data.items() if not has_run]
+    if lost and any(has_data.values()) and not rebuild:
         raise BadInput(
             f"{data}: the data of {', '.join(lost)} are missing, although other nodes have data."
             " To restore lost data, use --rebuild"
         )
-    if rebuild and not any(ran.values()):
+    if rebuild and not any(has_data.values()):
         raise BadInput(
             f"{data}: --rebuild needs the data of at least one node, but no node has any; without"
             " --rebuild the command creates a new, empty cluster"
         )
-    return not any(ran.values())
+    return not any(has_data.values())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hearsay.base.names import Nanos, NodeId
 
 
-class RoundTrips:
+class RttEstimator:
     """The round-trip times of all peers.
 
     1. Times are whole nanoseconds of our own clock; no clock reading crosses a link.
@@ -14,27 +14,27 @@ class RoundTrips:
     """
 
     def __init__(self) -> None:
-        self._measured: dict[NodeId, tuple[int, int]] = {}
+        self._estimates_ns: dict[NodeId, tuple[int, int]] = {}
 
-    def add(self, peer: NodeId, took: Nanos) -> None:
-        """Add a sample: ``peer`` took ``took`` nanoseconds to answer."""
-        before = self._measured.get(peer)
+    def add(self, peer: NodeId, rtt: Nanos) -> None:
+        """Add a sample: ``peer`` took ``rtt`` nanoseconds to answer."""
+        before = self._estimates_ns.get(peer)
         if before is None:
-            self._measured[peer] = took, took // 2
+            self._estimates_ns[peer] = rtt, rtt // 2
             return
         smoothed, deviation = before
-        deviation += (abs(took - smoothed) - deviation) // 4
-        self._measured[peer] = smoothed + (took - smoothed) // 8, deviation
+        deviation += (abs(rtt - smoothed) - deviation) // 4
+        self._estimates_ns[peer] = smoothed + (rtt - smoothed) // 8, deviation
 
-    def typical(self, peer: NodeId) -> Nanos | None:
+    def smoothed(self, peer: NodeId) -> Nanos | None:
         """Return the smoothed round-trip time to ``peer``, or ``None`` if there is no sample."""
-        measured = self._measured.get(peer)
-        return None if measured is None else Nanos(measured[0])
+        estimate = self._estimates_ns.get(peer)
+        return None if estimate is None else Nanos(estimate[0])
 
-    def longest(self, peer: NodeId) -> Nanos | None:
+    def timeout(self, peer: NodeId) -> Nanos | None:
         """Return the longest round trip to expect from ``peer``, or ``None`` without a sample.
 
         As in TCP, this is the smoothed round-trip time plus four times its mean deviation.
         """
-        measured = self._measured.get(peer)
-        return None if measured is None else Nanos(measured[0] + 4 * measured[1])
+        estimate = self._estimates_ns.get(peer)
+        return None if estimate is None else Nanos(estimate[0] + 4 * estimate[1])

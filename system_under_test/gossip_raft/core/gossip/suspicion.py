@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.system_under_test.gossip_raft.core.config import Heartbeats
+from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 
 
-class Suspicion:
+class FailureDetector:
     """The nodes that seem to be down.
 
     1. A node is *suspected* after a long time without news of it. We then probe it with a
@@ -19,9 +19,9 @@ class Suspicion:
 
     def __init__(self, state: NodeState) -> None:
         self._state = state
-        self._news: dict[NodeId, Nanos] = dict.fromkeys(state.peers, state.now)
-        self._probed: dict[NodeId, Nanos] = {}
-        self._asked: dict[NodeId, dict[NodeId, Nanos]] = {}
+        self._last_alive_at: dict[NodeId, Nanos] = dict.fromkeys(state.peers, state.now)
+        self._probed_at: dict[NodeId, Nanos] = {}
+        self._probe_requests: dict[NodeId, dict[NodeId, Nanos]] = {}
         """The pending probe requests: for each node to probe, who asked us, and when."""
         self.unreachable: tuple[NodeId, ...] = ()
 
@@ -31,19 +31,19 @@ class Suspicion:
 
     def suspects(self, peer: NodeId) -> bool:
         state = self._state
-        patience = state.config.suspicion_intervals * state.config.heartbeat_interval_ns
-        silent = Nanos(state.now - self._news[peer])
-        return state.rules.suspects(silent, Nanos(patience))
+        timeout_ns = state.config.suspicion_intervals * state.config.heartbeat_interval_ns
+        silent_for = Nanos(state.now - self._last_alive_at[peer])
+        return state.rules.suspects(silent_for, Nanos(timeout_ns))
 
-    def note(self, node: NodeId) -> None:
+    def mark_alive(self, node: NodeId) -> None:
         """Note a sign of life of ``node``, which clears any suspicion of it."""
-        self._news[node] = self._state.now
-        if self._probed and self._probed.pop(node, None) is not None:
+        self._last_alive_at[node] = self._state.now
+        if self._probed_at and self._probed_at.pop(node, None) is not None:
             self.unreachable = tuple(n for n in self.unreachable if n != node)
 
     def forget(self, node: NodeId) -> None:
         """Stop tracking ``node``, a non-member whose gossip record we no longer keep."""
-        self._news.pop(node, None)
+        self._last_alive_at.pop(node, None)
 
     def tick(self) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
         """Update which peers are unreachable, and return the probes to send now.
@@ -54,40 +54,40 @@ class Suspicion:
         suspected = self.suspected
         if not suspected and not self.unreachable:
             return []
-        for peer in tuple(self._probed):
+        for peer in tuple(self._probed_at):
             if peer not in suspected:
-                del self._probed[peer]  # It is no longer a member.
-        probes = 0 if config.heartbeats is Heartbeats.PLAIN else config.indirect_probes
+                del self._probed_at[peer]  # It is no longer a member.
+        probes = 0 if config.heartbeats is HeartbeatMode.PLAIN else config.indirect_probes
         others = [peer for peer in state.peers if peer not in suspected]
         unreachable: list[NodeId] = []
         due: list[tuple[NodeId, tuple[NodeId, ...]]] = []
         for peer in suspected:
-            probed = self._probed.setdefault(peer, state.now)
-            waited = Nanos(state.now - probed)
+            probed_at = self._probed_at.setdefault(peer, state.now)
+            waited = Nanos(state.now - probed_at)
             if not probes or state.rules.is_unreachable(waited, config.request_timeout_ns):
                 unreachable.append(peer)
-            elif probed == state.now:
+            elif probed_at == state.now:
                 due.append((peer, tuple(state.rng.sample(others, min(probes, len(others))))))
         self.unreachable = tuple(unreachable)
         return due
 
     # --- on behalf of others -----------------------------------------------------
 
-    def asked_to_probe(self, node: NodeId, asker: NodeId) -> bool:
-        """Note that ``asker`` wants ``node`` probed; return whether to do so."""
-        if node not in self._state.peers or node == asker:
+    def accept_probe_request(self, node: NodeId, requester: NodeId) -> bool:
+        """Note that ``requester`` wants ``node`` probed; return whether to do so."""
+        if node not in self._state.peers or node == requester:
             return False
-        self._asked.setdefault(node, {})[asker] = self._state.now
+        self._probe_requests.setdefault(node, {})[requester] = self._state.now
         return True
 
-    def askers_after(self, node: NodeId) -> tuple[NodeId, ...]:
+    def pop_probe_requesters(self, node: NodeId) -> tuple[NodeId, ...]:
         """Return and forget the nodes that recently asked us to probe ``node``.
 
         Call this when a message from ``node`` arrives, to learn whom to tell that it is alive.
         """
-        if not self._asked:
+        if not self._probe_requests:
             return ()
         state = self._state
         since = state.now - state.config.request_timeout_ns
-        asked = self._asked.pop(node, {})
-        return tuple(asker for asker, at in asked.items() if at >= since)
+        requests = self._probe_requests.pop(node, {})
+        return tuple(requester for requester, at in requests.items() if at >= since)

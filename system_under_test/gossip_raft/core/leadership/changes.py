@@ -9,7 +9,7 @@ from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     with_learner,
     with_promoted,
-    without,
+    without_member,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -34,15 +34,15 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 
 @dataclass(frozen=True, slots=True)
-class Round:
+class CatchUpRound:
     """One round in which a new, non-voting member (a learner) catches up with the leader's log.
 
-    The round starts at time ``began``. It ends when the learner's log reaches ``target``, the
+    The round starts at time ``started_at``. It ends when the learner's log reaches ``target``, the
     leader's last index at that time.
     """
 
     target: LogIndex
-    began: Nanos
+    started_at: Nanos
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class ChangeWaiter:
     position: Position
 
 
-class Changes:
+class MembershipChanges:
     """The leader's part in membership changes.
 
     1. A change begins only when the one before is committed and the leader has committed an entry
@@ -66,51 +66,51 @@ class Changes:
         self._state = state
         self._gossip = gossip
         self._waiter: ChangeWaiter | None = None
-        self._rounds: dict[NodeId, Round] = {}
-        state.when_leadership_ends.append(self._abandon)
+        self._rounds: dict[NodeId, CatchUpRound] = {}
+        state.step_down_callbacks.append(self._on_step_down)
 
     def on_request(self, message: Message, request: AddServer | RemoveServer) -> None:
         state = self._state
-        if not state.leads:
+        if not state.is_leader:
             state.outbox.answer(message.source, message.request, NotLeader(state.leader))
             return
-        problem = self._obstacle() or self._misfit(request)
+        problem = self._blocked_reason() or self._invalid_reason(request)
         if problem is not None:
             state.outbox.answer(message.source, message.request, Unavailable(problem))
             return
         if isinstance(request, AddServer):
-            changed = with_learner(state.membership, request.node, request.address)
+            membership = with_learner(state.membership, request.node, request.address)
         else:
-            changed = without(state.membership, request.node)
-        position = self._propose(changed)
+            membership = without_member(state.membership, request.node)
+        position = self._propose(membership)
         self._waiter = ChangeWaiter(message.source, message.request, position)
 
-    def proceed(self) -> None:
+    def promote_learners(self) -> None:
         """Turn learners into voters once they have caught up (Ongaro 2014, 4.2.1)."""
         state = self._state
-        if not state.leads:
+        if not state.is_leader:
             return
         for learner in state.membership.learners:
-            began = Round(state.log.last.index, state.now)
-            current = self._rounds.setdefault(learner, began)
+            next_round = CatchUpRound(state.log.last.index, state.now)
+            current = self._rounds.setdefault(learner, next_round)
             record = self._gossip.records.get(learner)
             if (
                 record is None
                 or record.term != state.term
                 or state.rules.is_out_of_quorums(record)
-                or not state.log.holds(record.last)
+                or not state.log.matches(record.last)
                 or record.last.index < current.target
             ):
                 continue
-            took = Nanos(state.now - current.began)
-            caught_up = state.rules.has_caught_up(took, state.config.election_timeout_min_ns)
-            if caught_up and self._obstacle() is None:
+            elapsed = Nanos(state.now - current.started_at)
+            caught_up = state.rules.has_caught_up(elapsed, state.config.election_timeout_min_ns)
+            if caught_up and self._blocked_reason() is None:
                 del self._rounds[learner]
                 self._propose(with_promoted(state.membership, learner))
                 return
-            self._rounds[learner] = began
+            self._rounds[learner] = next_round
 
-    def applied(self, entry: Entry) -> None:
+    def on_applied(self, entry: Entry) -> None:
         """Answer the client that waits for ``entry``, and step down if that entry removed us."""
         state, waiter = self._state, self._waiter
         if waiter is not None and waiter.position == Position(entry.term, entry.index):
@@ -118,29 +118,29 @@ class Changes:
             results = Results(waiter.position, (Executed(),))
             state.outbox.answer(waiter.source, waiter.request, results)
         removed = state.id not in state.membership.voters
-        if state.leads and removed and entry.index == state.memberships.since:
-            successor = self._gossip.best_prepared()
+        if state.is_leader and removed and entry.index == state.memberships.current_index:
+            successor = self._gossip.most_up_to_date_voter()
             if successor is not None:
                 # Hand over, so that the others need not wait for an election timeout.
-                state.outbox.ask(successor, TimeoutNow(state.term))
+                state.outbox.request(successor, TimeoutNow(state.term))
             state.become(Role.FOLLOWER, leader=None)
 
-    def _propose(self, changed: Membership) -> Position:
-        entry = self._state.propose(session=None, commands=(SetMembership(changed),))
+    def _propose(self, membership: Membership) -> Position:
+        entry = self._state.propose(session=None, commands=(SetMembership(membership),))
         return Position(entry.term, entry.index)
 
-    def _obstacle(self) -> str | None:
+    def _blocked_reason(self) -> str | None:
         """Return why no change may begin now, or ``None``."""
         state = self._state
-        if state.hands_over:
+        if state.is_transferring:
             return "leadership is being transferred"
-        if not state.rules.change_is_over(state.memberships.since, state.commit):
+        if not state.rules.is_change_committed(state.memberships.current_index, state.commit):
             return "another change of the membership is in progress"
         if not state.rules.may_change_membership(state.commit_point, state.term):
             return "the leader has not yet committed an entry of its term"
         return None
 
-    def _misfit(self, request: AddServer | RemoveServer) -> str | None:
+    def _invalid_reason(self, request: AddServer | RemoveServer) -> str | None:
         """Return why ``request`` is invalid for the current membership, or ``None``."""
         membership, node = self._state.membership, request.node
         if isinstance(request, AddServer):
@@ -151,7 +151,7 @@ class Changes:
             f"{node} is the last voter, so it must stay" if membership.voters == (node,) else None
         )
 
-    def _abandon(self) -> None:
+    def _on_step_down(self) -> None:
         self._rounds.clear()
         waiter, self._waiter = self._waiter, None
         if waiter is not None:

@@ -32,136 +32,142 @@ class Elections:
         self._gossip = gossip
         self._votes: set[NodeId] = set()
         self._first_request = RequestId(0)
-        self._leader_heard: Nanos | None = None
-        self._promised_until = state.now
-        if state.rules.may_have_promised(state.incarnation):
-            self._promised_until = Nanos(state.now + state.config.election_timeout_min_ns)
+        self._leader_heard_at: Nanos | None = None
+        self._lease_until = state.now
+        if state.rules.may_have_granted_lease(state.incarnation):
+            self._lease_until = Nanos(state.now + state.config.election_timeout_min_ns)
         self.wake_at = state.now
         """The time at which to campaign, unless we lead."""
-        self._postpone()
-        state.when_leadership_ends.append(self._postpone)
+        self._reset_election_timer()
+        state.step_down_callbacks.append(self._reset_election_timer)
 
     def tick(self) -> None:
         """Start an election on timeout, unless we may not campaign or must catch up first."""
         state = self._state
-        if state.leads or state.now < self.wake_at:
+        if state.is_leader or state.now < self.wake_at:
             return
         if state.role is Role.PRE_CANDIDATE and not state.rules.campaigns_again(
-            state.log.last, self._gossip.lasts_within_reach
+            state.log.last, self._gossip.connected_log_ends
         ):
             state.become(Role.FOLLOWER, leader=None)
-            self._postpone()
-        elif not state.recovering and self._has_a_vote() and state.rules.minds_silence(state.term):
+            self._reset_election_timer()
+        elif (
+            not state.recovering
+            and self._is_voter()
+            and state.rules.campaigns_on_timeout(state.term)
+        ):
             self._campaign(transfer=False)
         else:
-            self._postpone()
+            self._reset_election_timer()
 
-    def hear_of_leader(self, record: GossipRecord) -> None:
+    def on_gossip_record(self, record: GossipRecord) -> None:
         """Learn from a new gossip record whether the node that wrote it leads our term.
 
         If it does, follow it and postpone our election. The record may have come through others.
         """
         state = self._state
-        if state.leads:
+        if state.is_leader:
             return
-        is_known = record.node == state.leader and record.term == state.term
-        if state.rules.is_leader_evidence(record, state.term) or (
-            is_known and not state.rules.has_stepped_down(record)
+        is_our_leader = record.node == state.leader and record.term == state.term
+        if state.rules.claims_leadership(record, state.term) or (
+            is_our_leader and not state.rules.has_stepped_down(record)
         ):
-            self._leader_heard = state.now
-            self._postpone()
+            self._leader_heard_at = state.now
+            self._reset_election_timer()
             state.become(Role.FOLLOWER, leader=record.node)
-        elif is_known:
+        elif is_our_leader:
             state.leader = None
 
     def on_heartbeat(self, message: Message) -> None:
         """Handle a heartbeat: if our term's leader sent it, promise to elect no other for now."""
         state = self._state
-        if state.rules.promises(message, state.term):
-            self._promised_until = Nanos(state.now + state.config.election_timeout_min_ns)
-            self.wake_at = max(self.wake_at, self._promised_until)
+        if state.rules.grants_lease(message, state.term):
+            self._lease_until = Nanos(state.now + state.config.election_timeout_min_ns)
+            self.wake_at = max(self.wake_at, self._lease_until)
 
     def on_request_vote(self, message: Message, request: RequestVote) -> None:
         state = self._state
         candidate = NodeId(message.source)
-        abstains = not self._has_a_vote() or not state.rules.may_vote(
-            request.term, state.abstains, recovering=state.recovering
+        abstains = not self._is_voter() or not state.rules.may_vote(
+            request.term, state.recovery_term, recovering=state.recovering
         )
-        if abstains or state.rules.is_bound(request, state.now, self._promised_until):
+        if abstains or state.rules.is_in_lease(request, state.now, self._lease_until):
             granted = False
         elif request.pre_vote:
             granted = state.rules.grants_pre_vote(
-                request, state.term, state.log.last, leader_is_recent=self.leader_is_recent
+                request, state.term, state.log.last, has_live_leader=self.has_live_leader
             )
         else:
-            vote = state.rules.standing_vote(state.vote, state.leader)
+            vote = state.rules.current_vote(state.vote, state.leader)
             granted = state.rules.grants_vote(request, candidate, state.term, vote, state.log.last)
             if granted:
                 state.vote_for(candidate)
-        if state.rules.vote_request_postpones(granted=granted and not request.pre_vote):
-            self._postpone()
+        if state.rules.vote_request_resets_timer(granted=granted and not request.pre_vote):
+            self._reset_election_timer()
         answer = Vote(term=request.term, granted=granted, pre_vote=request.pre_vote)
         state.outbox.answer(candidate, message.request, answer)
 
     def on_vote(self, message: Message, vote: Vote) -> None:
         """Count ``vote`` if it was granted in the current pre-vote or election."""
         state = self._state
-        running = {Role.PRE_CANDIDATE: Term(state.term + 1), Role.CANDIDATE: state.term}
-        term = running.get(state.role)
+        election_terms = {Role.PRE_CANDIDATE: Term(state.term + 1), Role.CANDIDATE: state.term}
+        term = election_terms.get(state.role)
         if term is None or vote.pre_vote != (state.role is Role.PRE_CANDIDATE):
             return
-        is_of_this = state.rules.is_of_election(message.request, self._first_request)
-        if is_of_this and state.rules.counts_vote(vote, term):
+        is_current = state.rules.is_current_election(message.request, self._first_request)
+        if is_current and state.rules.counts_vote(vote, term):
             self._votes.add(NodeId(message.source))
-            self._count()
+            self._tally_votes()
 
-    def on_timeout_now(self, message: Message, asked: TimeoutNow) -> None:
+    def on_timeout_now(self, message: Message, request: TimeoutNow) -> None:
         """Start an election now, without a pre-vote: the leader asks for it (Ongaro 2014, 3.10)."""
         state = self._state
         state.outbox.answer(message.source, message.request, TimeoutNowReply())
-        is_late = state.leads or asked.term != state.term
-        if not is_late and not state.recovering and self._has_a_vote():
+        is_late = state.is_leader or request.term != state.term
+        if not is_late and not state.recovering and self._is_voter():
             self._campaign(transfer=True)
 
-    def persisted(self) -> None:
+    def on_persisted(self) -> None:
         """Count a candidate's vote for itself, now that the vote is on disk."""
         if self._state.role is Role.CANDIDATE:
             self._votes.add(self._state.id)
-            self._count()
+            self._tally_votes()
 
     # --- steps -----------------------------------------------------------------
 
     def _campaign(self, *, transfer: bool) -> None:
-        if self._state.rules.asks_before_campaign(transfer=transfer):
+        if self._state.rules.needs_pre_vote(transfer=transfer):
             self._begin_pre_vote()
         else:
             self._begin_election(transfer=transfer)
 
     def _begin_pre_vote(self) -> None:
         state = self._state
-        self._postpone()
+        self._reset_election_timer()
         self._votes = {state.id}
         state.become(Role.PRE_CANDIDATE, leader=None)
-        self._ask_all(RequestVote(Term(state.term + 1), state.log.last, pre_vote=True))
-        self._count()
+        self._request_votes(RequestVote(Term(state.term + 1), state.log.last, pre_vote=True))
+        self._tally_votes()
 
     def _begin_election(self, *, transfer: bool = False) -> None:
         state = self._state
-        self._postpone()
+        self._reset_election_timer()
         self._votes = set()
         state.enter_term(Term(state.term + 1), Role.CANDIDATE)
         state.vote_for(state.id)
-        self._ask_all(RequestVote(state.term, state.log.last, pre_vote=False, transfer=transfer))
+        self._request_votes(
+            RequestVote(state.term, state.log.last, pre_vote=False, transfer=transfer)
+        )
 
-    def _count(self) -> None:
+    def _tally_votes(self) -> None:
         """Count the votes. A majority turns a pre-vote into an election, or makes us the leader."""
         state = self._state
-        votes = state.counted(self._votes)
+        votes = state.count_voters(self._votes)
         voters = len(state.membership.voters)
         if not state.rules.wins_election(votes, voters):
             return
         if state.role is Role.PRE_CANDIDATE:
-            if state.now >= self._promised_until:
+            if state.now >= self._lease_until:
                 self._begin_election()
             return
         state.become(Role.LEADER, leader=state.id)
@@ -169,26 +175,26 @@ class Elections:
         state.propose(session=None, commands=())
         self._gossip.broadcast()
 
-    def _ask_all(self, request: RequestVote) -> None:
-        self._first_request = self._state.outbox.next_request
+    def _request_votes(self, request: RequestVote) -> None:
+        self._first_request = self._state.outbox.next_request_id
         for voter in self._state.membership.voters:
             if voter != self._state.id:
-                self._state.outbox.ask(voter, request)
+                self._state.outbox.request(voter, request)
 
-    def _has_a_vote(self) -> bool:
+    def _is_voter(self) -> bool:
         """Return whether we may vote, even for ourselves.  Learners and removed nodes may not."""
         return self._state.rules.may_campaign(self._state.id, self._state.membership)
 
     @property
-    def leader_is_recent(self) -> bool:
+    def has_live_leader(self) -> bool:
         """Return whether there was a sign of a live leader within an election timeout."""
         state = self._state
-        if state.leads:
+        if state.is_leader:
             return True
-        heard = self._leader_heard
-        return heard is not None and state.now - heard < state.config.election_timeout_min_ns
+        heard_at = self._leader_heard_at
+        return heard_at is not None and state.now - heard_at < state.config.election_timeout_min_ns
 
-    def _postpone(self) -> None:
+    def _reset_election_timer(self) -> None:
         config = self._state.config
         timeout = self._state.rules.election_timeout(
             config.election_timeout_min_ns, config.election_timeout_max_ns, self._state.rng

@@ -26,9 +26,9 @@ class Lease:
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
-        self._promised: dict[NodeId, Nanos] = {}
-        self._given_up = False
-        state.when_leadership_ends.append(self._end)
+        self._granted_at: dict[NodeId, Nanos] = {}
+        self._is_released = False
+        state.step_down_callbacks.append(self._on_step_down)
 
     def on_heartbeat_reply(self, message: Message) -> None:
         """Note that a peer answered our heartbeat, and so promised to elect no other leader.
@@ -36,30 +36,30 @@ class Lease:
         The reply is ignored unless we sent the heartbeat as leader of the current term.
         """
         peer = NodeId(message.source)
-        sent = self._gossip.sent_at(message.request)
-        if sent is not None:
-            self._promised[peer] = max(self._promised.get(peer, sent), sent)
+        sent_at = self._gossip.sent_at(message.request)
+        if sent_at is not None:
+            self._granted_at[peer] = max(self._granted_at.get(peer, sent_at), sent_at)
 
-    def give_up(self) -> None:
+    def release(self) -> None:
         """Give up the lease for the rest of the term.
 
         Call this before a transfer of leadership. Followers vote for the chosen successor even
         while the lease lasts, and the successor's vote requests may be delayed for any length of
         time.
         """
-        self._given_up = True
+        self._is_released = True
 
     @property
     def is_held(self) -> bool:
         state = self._state
         rules, config = state.rules, state.config
-        at = rules.lease_is_judged_at(state.now, state.ticked)
-        length = rules.lease_length(config.election_timeout_min_ns, config.clock_drift_max_ppm)
-        bound = [peer for peer, start in self._promised.items() if at < start + length]
-        count = state.counted((*bound, state.id))
+        at = rules.lease_check_time(state.now, state.last_tick_at)
+        duration = rules.lease_duration(config.election_timeout_min_ns, config.clock_drift_max_ppm)
+        grantors = [peer for peer, start in self._granted_at.items() if at < start + duration]
+        count = state.count_voters((*grantors, state.id))
         voters = len(state.membership.voters)
-        return not self._given_up and rules.confirms_leadership(count, voters)
+        return not self._is_released and rules.confirms_leadership(count, voters)
 
-    def _end(self) -> None:
-        self._promised.clear()
-        self._given_up = False
+    def _on_step_down(self) -> None:
+        self._granted_at.clear()
+        self._is_released = False

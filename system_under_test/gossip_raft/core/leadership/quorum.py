@@ -14,73 +14,73 @@ class Quorum:
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
-        self._contacts: dict[NodeId, Nanos] = {}
-        self._leads_term = Term(0)
-        self._since = state.now
+        self._last_contact_at: dict[NodeId, Nanos] = {}
+        self._leader_term = Term(0)
+        self._elected_at = state.now
         self.wake_at = state.now
         """The time at which to check the quorum, if we lead."""
 
-    def hear(self, peer: NodeId, *, hears: bool) -> None:
-        """Note a message from ``peer``. ``hears`` is true if our messages reach that peer, too."""
+    def record_contact(self, peer: NodeId, *, hears_us: bool) -> None:
+        """Note a message from ``peer``. ``hears_us`` is true if our messages reach that peer, too."""
         state = self._state
-        if self._leads_term != state.term:
+        if self._leader_term != state.term:
             self._begin_term()
-        if state.leads and state.rules.is_contact(
-            self._gossip.records.get(peer), state.term, hears=hears
+        if state.is_leader and state.rules.is_active_peer(
+            self._gossip.records.get(peer), state.term, hears_us=hears_us
         ):
-            self._contacts[peer] = state.now
+            self._last_contact_at[peer] = state.now
 
     def tick(self) -> None:
         """Step down if no majority was in contact for an election timeout (Raft's check quorum)."""
         state = self._state
         self._begin_term()
-        if not state.leads or state.now < self.wake_at:
+        if not state.is_leader or state.now < self.wake_at:
             return
         timeout = state.config.election_timeout_min_ns
         since = state.now - timeout
-        contacts = [peer for peer, contact in self._contacts.items() if contact >= since]
+        contacts = [peer for peer, contact in self._last_contact_at.items() if contact >= since]
         voters = len(state.membership.voters)
-        if not state.rules.keeps_leading(state.counted((*contacts, state.id)), voters):
+        if not state.rules.has_active_quorum(state.count_voters((*contacts, state.id)), voters):
             state.become(Role.FOLLOWER, leader=None)
         self.wake_at = Nanos(state.now + state.config.heartbeat_interval_ns)
 
-    def to_be_asked(self) -> tuple[NodeId, ...]:
+    def silent_voters(self) -> tuple[NodeId, ...]:
         """Return the voters that have been silent for so long that the leader must contact them."""
         state = self._state
-        if not state.leads:
+        if not state.is_leader:
             return ()
         self._begin_term()
         timeout = state.config.election_timeout_min_ns
         voters = (voter for voter in state.membership.voters if voter != state.id)
-        silent = ((v, state.now - self._contacts.get(v, self._since)) for v in voters)
-        return tuple(v for v, s in silent if state.rules.is_asked_directly(Nanos(s), timeout))
+        silent = ((v, state.now - self._last_contact_at.get(v, self._elected_at)) for v in voters)
+        return tuple(v for v, s in silent if state.rules.needs_direct_heartbeat(Nanos(s), timeout))
 
-    def count(self) -> None:
+    def maybe_commit(self) -> None:
         """Commit up to the last entry that a majority holds (PROTOCOL rules 6 and 7)."""
         state = self._state
-        if not state.leads or state.commit == state.log.last.index:
+        if not state.is_leader or state.commit == state.log.last.index:
             return
         rules, membership = state.rules, state.membership
         positions = [
             record.last
             for node, record in self._gossip.records.items()
             if node != state.id
-            and rules.is_counted(node, membership)
+            and rules.counts_toward_quorum(node, membership)
             and rules.counts_toward_commit(record, state.term)
         ]
-        if rules.is_counted(state.id, membership):
-            positions.append(state.durable)
-        reached = rules.commit_point_from_positions(positions, len(membership.voters))
-        if reached is None or not state.commit < reached.index <= len(state.log):
+        if rules.counts_toward_quorum(state.id, membership):
+            positions.append(state.last_durable)
+        commit_point = rules.commit_point_from_positions(positions, len(membership.voters))
+        if commit_point is None or not state.commit < commit_point.index <= len(state.log):
             return
-        if rules.may_commit(state.log[reached.index], state.term):
-            state.decide_commit(reached.index)
+        if rules.may_commit(state.log[commit_point.index], state.term):
+            state.commit_as_leader(commit_point.index)
 
     def _begin_term(self) -> None:
         """Give a new leader one election timeout to hear from a majority."""
         state = self._state
-        if state.leads and self._leads_term != state.term:
-            self._leads_term = state.term
-            self._contacts = {}
-            self._since = state.now
+        if state.is_leader and self._leader_term != state.term:
+            self._leader_term = state.term
+            self._last_contact_at = {}
+            self._elected_at = state.now
             self.wake_at = Nanos(state.now + state.config.election_timeout_min_ns)

@@ -21,13 +21,13 @@ from hearsay.system_under_test.gossip_raft.core.types import NEVER, Executed, Re
 
 
 @dataclass(slots=True)
-class Handover:
+class PendingTransfer:
     """A transfer of leadership that is under way, and the client that asked for it."""
 
     source: str
     request: RequestId
     target: NodeId
-    asked: bool = False
+    sent_timeout_now: bool = False
 
 
 class LeadershipTransfer:
@@ -42,58 +42,58 @@ class LeadershipTransfer:
         self._state = state
         self._gossip = gossip
         self._lease = lease
-        self.handover: Handover | None = None
-        """The transfer under way. While there is one, the node keeps calling ``proceed``."""
+        self.pending: PendingTransfer | None = None
+        """The transfer under way. While there is one, the node keeps calling ``advance``."""
         self.wake_at = NEVER
         """The time at which the transfer under way is given up."""
-        state.when_leadership_ends.append(self._resume)
+        state.step_down_callbacks.append(self._resume_writes)
 
     def on_request(self, message: Message, request: TransferLeadership) -> None:
         state = self._state
-        if not state.leads:
+        if not state.is_leader:
             state.outbox.answer(message.source, message.request, NotLeader(state.leader))
             return
-        target = self._gossip.best_prepared() if request.target is None else request.target
-        problem = self._problem(target)
+        target = self._gossip.most_up_to_date_voter() if request.target is None else request.target
+        problem = self._refusal_reason(target)
         if target is None or problem is not None:
             refusal = Unavailable(problem or "no other voter can take over now")
             state.outbox.answer(message.source, message.request, refusal)
             return
         deadline = Nanos(state.now + state.config.election_timeout_min_ns)
-        self.handover = Handover(message.source, message.request, target)
+        self.pending = PendingTransfer(message.source, message.request, target)
         self.wake_at = deadline
-        state.hands_over = True
+        state.is_transferring = True
 
-    def proceed(self) -> None:
+    def advance(self) -> None:
         """Ask the target to campaign once it is ready; answer the client once the target leads."""
-        state, handover = self._state, self.handover
-        if handover is None:
+        state, pending = self._state, self.pending
+        if pending is None:
             return
-        if not state.leads:
-            if state.leader == handover.target:
+        if not state.is_leader:
+            if state.leader == pending.target:
                 self._end(Results(state.log.last, (Executed(),)))
             elif state.leader is not None:
                 self._end(Unavailable(f"another node, {state.leader}, leads now"))
-        elif not handover.asked:
-            record = self._gossip.records.get(handover.target)
-            if state.rules.may_take_over(record, state.log.last, state.term):
-                handover.asked = True
-                self._lease.give_up()
-                state.outbox.ask(handover.target, TimeoutNow(state.term))
+        elif not pending.sent_timeout_now:
+            record = self._gossip.records.get(pending.target)
+            if state.rules.may_transfer_to(record, state.log.last, state.term):
+                pending.sent_timeout_now = True
+                self._lease.release()
+                state.outbox.request(pending.target, TimeoutNow(state.term))
 
     def tick(self) -> None:
-        handover = self.handover
-        if handover is None or self._state.now < self.wake_at:
+        pending = self.pending
+        if pending is None or self._state.now < self.wake_at:
             return
-        if handover.asked:
-            self._end(Lost(f"{handover.target} was asked to take over, but the outcome is unknown"))
+        if pending.sent_timeout_now:
+            self._end(Lost(f"{pending.target} was asked to take over, but the outcome is unknown"))
         else:
-            self._end(Unavailable(f"{handover.target} did not catch up in time"))
+            self._end(Unavailable(f"{pending.target} did not catch up in time"))
 
-    def _problem(self, target: NodeId | None) -> str | None:
+    def _refusal_reason(self, target: NodeId | None) -> str | None:
         state = self._state
-        if self.handover is not None:
-            return f"leadership is being transferred to {self.handover.target}"
+        if self.pending is not None:
+            return f"leadership is being transferred to {self.pending.target}"
         if target == state.id:
             return f"{target} already leads"
         if target is not None and target not in state.membership.voters:
@@ -101,11 +101,11 @@ class LeadershipTransfer:
         return None
 
     def _end(self, answer: Results | Lost | Unavailable) -> None:
-        handover, self.handover = self.handover, None
-        assert handover is not None
+        pending, self.pending = self.pending, None
+        assert pending is not None
         self.wake_at = NEVER
-        self._resume()
-        self._state.outbox.answer(handover.source, handover.request, answer)
+        self._resume_writes()
+        self._state.outbox.answer(pending.source, pending.request, answer)
 
-    def _resume(self) -> None:
-        self._state.hands_over = False
+    def _resume_writes(self) -> None:
+        self._state.is_transferring = False

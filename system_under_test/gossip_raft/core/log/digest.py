@@ -40,7 +40,7 @@ def results_digest(results: tuple[Result, ...]) -> int:
     return _digest(repr(results).encode())
 
 
-def chain(previous: int, term: int, digest: int) -> int:
+def chain_digest(previous: int, term: int, digest: int) -> int:
     """Extend the hash of a log, ``previous``, by one entry with the given term and digest."""
     return _digest(_CHAINED.pack(previous, term, digest))
 
@@ -49,7 +49,7 @@ def log_digest(entries: Iterable[Entry], before: int = 0) -> int:
     """Return the chained digest after ``entries``, continuing from the digest ``before``."""
     value = before
     for entry in entries:
-        value = chain(value, entry.term, entry_digest(entry))
+        value = chain_digest(value, entry.term, entry_digest(entry))
     return value
 
 

@@ -68,31 +68,31 @@ Record: TypeAlias = Owner | Base | Sealed | Persist
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Recovered:
+class RecoveredLog:
     """The result of replaying a log.
 
     ``owner`` is the node that the log belongs to, or ``None`` for a new log. The last intact
-    record reaches from ``last`` to ``end``; anything after it is a torn write. ``state`` lacks the
+    record reaches from ``last_offset`` to ``end_offset``; anything after it is a torn write. ``state`` lacks the
     snapshot, which is in a separate file; ``snapshot`` names that file.
     """
 
     owner: Owner | None
     state: DurableState
-    last: int
-    end: int
+    last_offset: int
+    end_offset: int
     snapshot: SnapshotName | None = None
 
 
 class DamagedLog(Exception):
     """Records that were durable are damaged, so a node must not serve from this log."""
 
-    def __init__(self, at: int, problem: str) -> None:
-        super().__init__(f"{at}: {problem}")
-        self.at = at
+    def __init__(self, offset: int, problem: str) -> None:
+        super().__init__(f"{offset}: {problem}")
+        self.offset = offset
         self.problem = problem
 
 
-def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered:
+def recover(records: Iterable[tuple[int, Record | None]], end: int) -> RecoveredLog:
     """Replay ``records`` and return the resulting state.
 
     Args:
@@ -105,30 +105,38 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
             explain.
     """
     replay = _Replay()
-    damaged: int | None = None
-    last = 0
-    for at, record in records:
+    damaged_offset: int | None = None
+    last_offset = 0
+    for offset, record in records:
         if record is None:
-            damaged = at if damaged is None else damaged
-        elif damaged is not None:
-            problem = f"the record is damaged, but a valid one follows at {at}"
-            raise DamagedLog(damaged, problem)
+            damaged_offset = offset if damaged_offset is None else damaged_offset
+        elif damaged_offset is not None:
+            problem = f"the record is damaged, but a valid one follows at {offset}"
+            raise DamagedLog(damaged_offset, problem)
         else:
-            replay.add(last := at, record)
-    end = end if damaged is None else damaged
-    if not replay.is_whole:
+            replay.add(last_offset := offset, record)
+    end = end if damaged_offset is None else damaged_offset
+    if not replay.is_sealed:
         raise DamagedLog(end, "the log's initial snapshot is damaged")
     state = DurableState(replay.hard, tuple(replay.log), base=replay.base)
-    return Recovered(owner=replay.owner, state=state, last=last, end=end, snapshot=replay.snapshot)
+    return RecoveredLog(
+        owner=replay.owner,
+        state=state,
+        last_offset=last_offset,
+        end_offset=end,
+        snapshot=replay.snapshot,
+    )
 
 
-def anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> tuple[Record, ...]:
+def rewritten_records(
+    owner: Owner, state: DurableState, snapshot: SnapshotName | None
+) -> tuple[Record, ...]:
     """Return the records of a rewritten log that holds ``state`` and refers to ``snapshot``."""
-    whole = Persist(state.hard, None, state.log)
-    return (owner, Base(state.base, snapshot), whole, Sealed())
+    persist = Persist(state.hard, None, state.log)
+    return (owner, Base(state.base, snapshot), persist, Sealed())
 
 
-def disk_lost(incarnation: Incarnation) -> DurableState:
+def state_after_disk_loss(incarnation: Incarnation) -> DurableState:
     """Return the initial state of a node that has noticed the loss of its disk.
 
     ``incarnation`` must be at least as high as all the node's earlier incarnations.
@@ -145,26 +153,26 @@ class _Replay:
         self.log: list[Entry] = []
         self.base = ORIGIN
         self.snapshot: SnapshotName | None = None
-        self.is_whole = True
-        self._records = 0
+        self.is_sealed = True
+        self._record_count = 0
 
-    def add(self, at: int, record: Record) -> None:
-        """Add ``record``, the next one in the log; ``at`` is its location, for error messages.
+    def add(self, offset: int, record: Record) -> None:
+        """Add ``record``, the next one in the log; ``offset`` is its location, for error messages.
 
         Raises:
             DamagedLog: The record does not fit those before it; for example, it skips an index.
         """
-        problem = self._problem(record)
+        problem = self._invalid_reason(record)
         if problem is not None:
-            raise DamagedLog(at, f"invalid record: {problem}")
-        self._records += 1
+            raise DamagedLog(offset, f"invalid record: {problem}")
+        self._record_count += 1
         match record:
             case Owner():
                 self.owner = record
             case Base(position=position, snapshot=snapshot):
-                self.base, self.snapshot, self.is_whole = position, snapshot, False
+                self.base, self.snapshot, self.is_sealed = position, snapshot, False
             case Sealed():
-                self.is_whole = True
+                self.is_sealed = True
             case Persist():
                 self._persist(record)
             case _:
@@ -176,7 +184,7 @@ class _Replay:
         self.log.extend(persist.entries)
         self.hard = persist.hard
 
-    def _problem(self, record: Record) -> str | None:
+    def _invalid_reason(self, record: Record) -> str | None:
         """Return why ``record`` cannot come next, or ``None``."""
         if isinstance(record, Owner):
             return (
@@ -187,7 +195,7 @@ class _Replay:
         if isinstance(record, Base):
             return (
                 None
-                if self._records == 1
+                if self._record_count == 1
                 else "it says where a compacted log begins, but is not the log's second record"
             )
         if isinstance(record, Sealed):

@@ -64,8 +64,8 @@ class Image:
 def encode_image(image: Image) -> bytes:
     compacted = image.compacted
     document = {
-        "answers": {client: _answer(answer) for client, answer in image.answers.items()},
-        "raw": [compacted.index, compacted.commands, [_raw(entry) for entry in image.raw]],
+        "answers": {client: _encode_answer(answer) for client, answer in image.answers.items()},
+        "raw": [compacted.index, compacted.commands, [_encode_raw(entry) for entry in image.raw]],
         "values": image.values,
     }
     return json.dumps(document, separators=(",", ":"), sort_keys=True).encode()
@@ -93,13 +93,13 @@ def decode_image(data: bytes) -> Image:
         raise MalformedImage(f"cannot decode the snapshot: {error}") from error
 
 
-def _answer(answer: SessionAnswer) -> list[Any]:
+def _encode_answer(answer: SessionAnswer) -> list[Any]:
     position = answer.position
-    results = [_result(result) for result in answer.results]
+    results = [_encode_result(result) for result in answer.results]
     return [answer.sequence, position.term, position.index, results]
 
 
-def _result(result: Result) -> tuple[Value, ...] | str:
+def _encode_result(result: Result) -> tuple[Value, ...] | str:
     match result:
         case Executed(values=values):
             return values
@@ -109,7 +109,7 @@ def _result(result: Result) -> tuple[Value, ...] | str:
             assert_never(result)
 
 
-def _raw(entry: Entry) -> list[Any]:
+def _encode_raw(entry: Entry) -> list[Any]:
     session = entry.session
     texts = [command.json for command in entry.commands if isinstance(command, Raw)]
     client, sequence = (None, 0) if session is None else (session.client, session.sequence)

@@ -34,7 +34,7 @@ class Log:
     """A node's log in memory: entries without gaps, whose terms never decrease.
 
     ``base`` is the (term, index) of the last compacted entry, or ``ORIGIN`` if nothing is
-    compacted. That entry is gone, but ``holds(base)`` is still true. ``last`` is the position of
+    compacted. That entry is gone, but ``matches(base)`` is still true. ``last`` is the position of
     the last entry.
 
     Everything but slicing and compacting costs O(1), ``truncate`` O(dropped).
@@ -45,7 +45,7 @@ class Log:
         self._entries: list[Entry] = []
         self._positions: list[Position] = [base]
         """The position just before the first entry (``base``), then that of every entry."""
-        self._runs: list[Position] = [] if base == ORIGIN else [base]
+        self._term_ends: list[Position] = [] if base == ORIGIN else [base]
         self._bytes: list[int] = [0]
         """Prefix sums of the entries' approximate sizes in bytes, beginning with 0."""
         self._operations: list[int] = [0]
@@ -54,12 +54,12 @@ class Log:
             self.append(entry)
 
     @property
-    def runs(self) -> tuple[Position, ...]:
+    def term_ends(self) -> tuple[Position, ...]:
         """Return the last position of each term in the log, in ascending order.
 
         If the log was compacted, the result begins with the term of the last compacted entry.
         """
-        return tuple(self._runs)
+        return tuple(self._term_ends)
 
     def __getitem__(self, index: LogIndex) -> Entry:
         assert index > self.base.index, f"entry {index} is compacted"
@@ -69,7 +69,7 @@ class Log:
         """Return the index of the last entry: the length of the log, compacted entries included."""
         return self.last.index
 
-    def after(self, index: int, entries_max: int) -> tuple[Entry, ...]:
+    def entries_after(self, index: int, entries_max: int) -> tuple[Entry, ...]:
         """Return up to ``entries_max`` entries after ``index``; needs ``index >= base.index``."""
         assert index >= self.base.index, f"entry {index + 1} was asked for, but is compacted"
         start = index - self.base.index
@@ -87,7 +87,7 @@ class Log:
         operations_max = self._operations[start] + OPERATIONS_MAX
         end = bisect_right(self._bytes, self._bytes[start] + bytes_max) - 1
         end = min(end, bisect_right(self._operations, operations_max) - 1)
-        return self.after(index, max(1, min(entries_max, end - start)))
+        return self.entries_after(index, max(1, min(entries_max, end - start)))
 
     def bytes_between(self, index: int, until: int) -> int:
         """Return the approximate size of the entries after ``index`` up to ``until``."""
@@ -106,7 +106,7 @@ class Log:
         assert index >= self.base.index, f"entry {index} is compacted"
         return self._positions[index - self.base.index]
 
-    def found_at(self, index: int) -> Position | None:
+    def find_position(self, index: int) -> Position | None:
         """Return the (term, index) at ``index``; ``None`` if the log does not cover that index.
 
         The log covers its entries, and the last entry that was compacted (``base``).
@@ -115,12 +115,12 @@ class Log:
             return self._positions[index - self.base.index]
         return None
 
-    def holds(self, position: Position) -> bool:
+    def matches(self, position: Position) -> bool:
         """Return whether the log's entry at ``position.index`` has the term ``position.term``.
 
         Return ``False`` for a compacted entry, because the log can no longer check it.
         """
-        return self.found_at(position.index) == position
+        return self.find_position(position.index) == position
 
     def append(self, entry: Entry) -> None:
         """Add ``entry`` at the end.
@@ -138,12 +138,12 @@ class Log:
         self.last = position = Position(entry.term, entry.index)
         self._entries.append(entry)
         self._positions.append(position)
-        self._bytes.append(self._bytes[-1] + _bytes_of(entry))
-        self._operations.append(self._operations[-1] + operations_of(entry.commands))
+        self._bytes.append(self._bytes[-1] + _bytes_of_entry(entry))
+        self._operations.append(self._operations[-1] + count_operations(entry.commands))
         if entry.term == last.term:
-            self._runs[-1] = position
+            self._term_ends[-1] = position
         else:
-            self._runs.append(position)
+            self._term_ends.append(position)
 
     def truncate(self, keep: LogIndex) -> None:
         """Drop the entries after ``keep``.
@@ -162,26 +162,26 @@ class Log:
         del self._bytes[keep - self.base.index + 1 :]
         del self._operations[keep - self.base.index + 1 :]
         self.last = self._positions[-1]
-        while self._runs and self._runs[-1].index > keep:
-            self._runs.pop()
-        if keep and (not self._runs or self._runs[-1].index < keep):
-            self._runs.append(self.last)
+        while self._term_ends and self._term_ends[-1].index > keep:
+            self._term_ends.pop()
+        if keep and (not self._term_ends or self._term_ends[-1].index < keep):
+            self._term_ends.append(self.last)
 
     def compact(self, base: Position) -> None:
         """Forget the entries up to ``base``, which this log holds."""
-        assert self.holds(base), f"{base} is not in the log"
+        assert self.matches(base), f"{base} is not in the log"
         dropped = base.index - self.base.index
         del self._entries[:dropped]
         del self._positions[:dropped]
         del self._bytes[:dropped]
         del self._operations[:dropped]
-        self._runs = [run for run in self._runs if run.index >= base.index]
+        self._term_ends = [term_end for term_end in self._term_ends if term_end.index >= base.index]
         self.base = base
 
-    def restart(self, base: Position) -> None:
+    def reset(self, base: Position) -> None:
         """Forget all entries; the next one follows ``base``."""
         self.base = self.last = base
-        self._entries, self._positions, self._runs = [], [base], [base]
+        self._entries, self._positions, self._term_ends = [], [base], [base]
         self._bytes, self._operations = [0], [0]
 
 
@@ -193,19 +193,19 @@ def common_point(own: tuple[Position, ...], source: tuple[Position, ...]) -> Pos
     If a term ends at index 5 in one log and at index 8 in the other, Raft's log matching guarantees
     that the logs are equal up to index 5.
     """
-    source_ends: dict[Term, LogIndex] = {run.term: run.index for run in source}
-    for run in reversed(own):
-        if run.term in source_ends:
-            return Position(run.term, min(run.index, source_ends[run.term]))
+    source_ends: dict[Term, LogIndex] = {term_end.term: term_end.index for term_end in source}
+    for term_end in reversed(own):
+        if term_end.term in source_ends:
+            return Position(term_end.term, min(term_end.index, source_ends[term_end.term]))
     return ORIGIN
 
 
-def _bytes_of(entry: Entry) -> int:
+def _bytes_of_entry(entry: Entry) -> int:
     """Estimate the serialized size of ``entry`` in bytes: its commands plus a fixed overhead."""
     return 32 + bytes_of_commands(entry.commands)
 
 
-def operations_of(commands: tuple[LogCommand, ...]) -> int:
+def count_operations(commands: tuple[LogCommand, ...]) -> int:
     """Count the operations in ``commands``: each step of a transaction, and each other command."""
     return sum(len(command.micro) if type(command) is Txn else 1 for command in commands)
 
@@ -229,7 +229,7 @@ def _bytes_of_command(command: LogCommand | Get) -> int:
             scalars = _bytes_of_scalar(expected) + _bytes_of_scalar(replacement)
             return 24 + _bytes_of_text(key) + scalars
         case SetMembership(membership=membership):
-            names = membership.members + tuple(where for _, where in membership.addresses)
+            names = membership.members + tuple(address for _, address in membership.addresses)
             return 8 + 2 * sum(map(len, names))
         case Raw(json=json):
             return 8 + _bytes_of_text(json)

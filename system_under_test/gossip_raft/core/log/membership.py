@@ -14,10 +14,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     SetMembership,
 )
 
-BEGINNING: Final = LogIndex(0)
+INITIAL_INDEX: Final = LogIndex(0)
 
 
-class Memberships:
+class MembershipHistory:
     """The history of memberships in one log, determined only by its entries.
 
     1. The latest membership in the log applies, committed or not (Ongaro 2014, 4.1).
@@ -26,7 +26,7 @@ class Memberships:
     """
 
     def __init__(
-        self, initial: Membership, entries: Iterable[Entry], base: LogIndex = BEGINNING
+        self, initial: Membership, entries: Iterable[Entry], base: LogIndex = INITIAL_INDEX
     ) -> None:
         """Start with the membership ``initial`` at index ``base``, then replay ``entries``."""
         self._history = [(base, initial)]
@@ -34,11 +34,11 @@ class Memberships:
             self.append(entry)
 
     @property
-    def in_force(self) -> Membership:
+    def current(self) -> Membership:
         return self._history[-1][1]
 
     @property
-    def since(self) -> LogIndex:
+    def current_index(self) -> LogIndex:
         """Return the log index of the entry or snapshot that set the current membership.
 
         The index is 0 for the membership with which the cluster began.
@@ -47,7 +47,7 @@ class Memberships:
 
     def at(self, index: LogIndex) -> Membership:
         """Return the membership as of ``index``, which must not be in the compacted log."""
-        return next(named for since, named in reversed(self._history) if since <= index)
+        return next(membership for since, membership in reversed(self._history) if since <= index)
 
     def append(self, entry: Entry) -> bool:
         """Note that ``entry`` was appended to the log; return whether it changed the membership."""
@@ -69,12 +69,12 @@ class Memberships:
         while len(self._history) > 1 and self._history[1][0] <= base:
             del self._history[0]
 
-    def restart(self, membership: Membership, base: LogIndex) -> bool:
+    def reset(self, membership: Membership, base: LogIndex) -> bool:
         """Forget all earlier memberships, and start over with ``membership`` at index ``base``.
 
         Return whether that changed the membership in force.
         """
-        before = self.in_force
+        before = self.current
         self._history = [(base, membership)]
         return membership != before
 
@@ -95,7 +95,7 @@ def with_promoted(membership: Membership, learner: NodeId) -> Membership:
     )
 
 
-def without(membership: Membership, removed: NodeId) -> Membership:
+def without_member(membership: Membership, removed: NodeId) -> Membership:
     return Membership(
         tuple(node for node in membership.voters if node != removed),
         tuple(node for node in membership.learners if node != removed),
@@ -103,7 +103,7 @@ def without(membership: Membership, removed: NodeId) -> Membership:
     )
 
 
-def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
+def non_members(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
     """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
     Return ``()`` if every status lists all of ``nodes`` as members. Otherwise ask the leader of the
@@ -113,16 +113,20 @@ def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[No
     expected = tuple(nodes)
     if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
         return ()
-    newest = max((status.term for status in statuses), default=None)
+    highest_term = max((status.term for status in statuses), default=None)
     for status in statuses:
-        leads = status.role == "leader" and status.term == newest
-        if leads and status.last == status.commit and status.commit.term == status.term:
+        is_leader = status.role == "leader" and status.term == highest_term
+        if is_leader and status.last == status.commit and status.commit.term == status.term:
             return tuple(node for node in expected if node not in status.membership.members)
     return None
 
 
-def obstacle_to_loss(
-    node: NodeId, memberships: Iterable[Membership], sound: Collection[NodeId], *, stays: bool
+def quorum_loss_reason(
+    node: NodeId,
+    memberships: Iterable[Membership],
+    healthy: Collection[NodeId],
+    *,
+    stays_member: bool,
 ) -> str | None:
     """Return why wiping or removing ``node`` is unsafe, or ``None`` if it is safe.
 
@@ -131,15 +135,15 @@ def obstacle_to_loss(
     Args:
         node: The node to wipe or remove.
         memberships: The membership as each running node sees it; all of them are checked.
-        sound: The nodes that are running and have lost no data.
-        stays: True if the node loses its disk but stays a member; false if it is removed.
+        healthy: The nodes that are running and have lost no data.
+        stays_member: True if the node loses its disk but stays a member; false if it is removed.
     """
     for membership in memberships:
         voters = membership.voters
-        left = [voter for voter in voters if voter != node and voter in sound]
-        counted = [voter for voter in voters if stays or voter != node]
-        if 2 * len(left) <= len(counted):
-            others = f"only {', '.join(left)}" if left else "none"
+        survivors = [voter for voter in voters if voter != node and voter in healthy]
+        new_voters = [voter for voter in voters if stays_member or voter != node]
+        if 2 * len(survivors) <= len(new_voters):
+            others = f"only {', '.join(survivors)}" if survivors else "none"
             return (
                 f"skipped: {others} of the other voters would still have all data, and a majority"
                 " is needed"

@@ -27,7 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 
 @dataclass(slots=True)
-class HeldPull:
+class PendingPull:
     """A pull that this node has received and not yet answered (a long poll).
 
     Attributes:
@@ -38,13 +38,13 @@ class HeldPull:
     """
 
     request: RequestId
-    asked: PullEntries
+    body: PullEntries
     term: Term
     deadline: Nanos
     matched: bool
 
 
-class Source:
+class PullServer:
     """The part of a node that answers other nodes' pulls. Every node does so, whatever its role.
 
     1. An answer is built just before it is sent, so it never contains entries that were truncated
@@ -55,72 +55,72 @@ class Source:
     def __init__(self, state: NodeState) -> None:
         self._state = state
         self._snapshots = SnapshotSource(state)
-        self._held: dict[NodeId, HeldPull] = {}
-        self._seen: tuple[Position, LogIndex, Term] | None = None
+        self._pending: dict[NodeId, PendingPull] = {}
+        self._last_checked: tuple[Position, LogIndex, Term] | None = None
         """Our log end, commit index and term when we last checked the unanswered pulls."""
         self.wake_at = NEVER
-        self.is_asked = False
-        """True if peers may be waiting for entries or snapshots; then ``answer()`` is needed."""
+        self.has_pending = False
+        """True if peers may be waiting for entries or snapshots; then ``answer_due_pulls()`` is needed."""
 
-    def on_pull(self, message: Message, asked: PullEntries) -> None:
+    def on_pull(self, message: Message, request: PullEntries) -> None:
         """Hold a pull until we have something new to send. It replaces the sender's older pull."""
-        wait = min(asked.wait, self._state.config.pull_wait_ns)  # Cap the sender's wait.
+        wait = min(request.wait, self._state.config.pull_wait_ns)  # Cap the sender's wait.
         deadline = Nanos(self._state.now + wait)
-        matched = asked.last == self._state.log.last
-        held = HeldPull(message.request, asked, message.term, deadline, matched)
-        self._held[NodeId(message.source)] = held
-        self._seen = None
-        self.is_asked = True
+        matched = request.last == self._state.log.last
+        pull = PendingPull(message.request, request, message.term, deadline, matched)
+        self._pending[NodeId(message.source)] = pull
+        self._last_checked = None
+        self.has_pending = True
 
-    def on_pull_snapshot(self, message: Message, asked: PullSnapshot) -> None:
-        self.is_asked = True
-        chunk = self._snapshots.chunk_for(NodeId(message.source), asked)
+    def on_pull_snapshot(self, message: Message, request: PullSnapshot) -> None:
+        self.has_pending = True
+        chunk = self._snapshots.chunk_for(NodeId(message.source), request)
         if chunk is not None:
             self._state.outbox.answer(message.source, message.request, chunk)
 
-    def answer(self) -> None:
+    def answer_due_pulls(self) -> None:
         """Answer every waiting pull for which there is news, or whose deadline has come."""
-        if self._snapshots.serving:
+        if self._snapshots.transfers:
             self._snapshots.tick()
-        if not self._held:
-            self.is_asked = bool(self._snapshots.serving)
+        if not self._pending:
+            self.has_pending = bool(self._snapshots.transfers)
             return
-        state, seen = self._state, self._seen
+        state, seen = self._state, self._last_checked
         if (
             seen is not None
             and state.log.last is seen[0]
-            and state.committed_known == seen[1]
+            and state.known_commit == seen[1]
             and state.term == seen[2]
             and state.now < self.wake_at
         ):
             return
-        self._seen = (state.log.last, state.committed_known, state.term)
-        news_due = Nanos(state.now + state.config.commit_news_delay_ns)
-        for puller, held in tuple(self._held.items()):
-            if held.deadline > news_due and state.committed_known > held.asked.commit.index:
-                held.deadline = news_due
-            if self._is_due(held):
-                del self._held[puller]
-                state.outbox.answer(puller, held.request, self._answer_to(held))
+        self._last_checked = (state.log.last, state.known_commit, state.term)
+        commit_deadline = Nanos(state.now + state.config.commit_news_delay_ns)
+        for puller, pull in tuple(self._pending.items()):
+            if pull.deadline > commit_deadline and state.known_commit > pull.body.commit.index:
+                pull.deadline = commit_deadline
+            if self._is_due(pull):
+                del self._pending[puller]
+                state.outbox.answer(puller, pull.request, self._build_answer(pull))
         self.wake_at = NEVER
-        for held in self._held.values():
-            self.wake_at = min(self.wake_at, held.deadline)
+        for pull in self._pending.values():
+            self.wake_at = min(self.wake_at, pull.deadline)
 
-    def _is_due(self, held: HeldPull) -> bool:
+    def _is_due(self, pull: PendingPull) -> bool:
         state = self._state
-        return state.now >= held.deadline or state.rules.ends_wait(
-            held.asked.last, state.log.last, held.term, state.term
+        return state.now >= pull.deadline or state.rules.ends_long_poll(
+            pull.body.last, state.log.last, pull.term, state.term
         )
 
-    def _answer_to(self, pull: HeldPull) -> PulledEntries | PullMismatch | PullTooOld:
+    def _build_answer(self, pull: PendingPull) -> PulledEntries | PullMismatch | PullTooOld:
         log, snapshot, rules = self._state.log, self._state.snapshot, self._state.rules
-        asked = pull.asked
-        if asked.last.index < log.base.index:
+        request = pull.body
+        if request.last.index < log.base.index:
             assert snapshot is not None, "the log is compacted, but there is no snapshot"
             return PullTooOld(log.last, snapshot.position)
-        held = log.found_at(asked.last.index)
-        if not rules.holds_what_is_asked(asked.last, held, matched=pull.matched):
-            return PullMismatch(log.last, log.runs, log.base)
-        limits = rules.batch_limits(asked.entries_max, self._state.config.batch_bytes_max)
-        entries = log.batch_after(asked.last.index, *limits)
-        return PulledEntries(asked.last, entries, log.last, self._state.commit_point_at_departure)
+        found = log.find_position(request.last.index)
+        if not rules.log_matches(request.last, found, matched=pull.matched):
+            return PullMismatch(log.last, log.term_ends, log.base)
+        limits = rules.batch_limits(request.entries_max, self._state.config.batch_bytes_max)
+        entries = log.batch_after(request.last.index, *limits)
+        return PulledEntries(request.last, entries, log.last, self._state.advertised_commit)

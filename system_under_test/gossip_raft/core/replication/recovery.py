@@ -28,42 +28,42 @@ class Recovery:
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
-        self._know_us: set[NodeId] = set()
-        self._target: LogIndex | None = None
+        self._acked_peers: set[NodeId] = set()
+        self._target_index: LogIndex | None = None
 
-    def hear(self, message: Message) -> None:
+    def on_message(self, message: Message) -> None:
         """Record whether the sender knows our new incarnation, while we recover from a lost disk.
 
         Recovery waits until every peer has learned of the new incarnation. Until then, a peer may
-        still count on entries that we lost. Call this after ``Gossip.hear``.
+        still count on entries that we lost. Call this after ``Gossip.on_message``.
         """
         state = self._state
         if not state.recovering:
             return
-        ours = next((known for known in message.digest if known.node == state.id), None)
+        ours = next((digest for digest in message.digest if digest.node == state.id), None)
         if ours is None:
             return
         if ours.incarnation > state.incarnation:
-            state.supersede(ours.incarnation)
-            self._know_us.clear()
-            self._target = None
+            state.bump_incarnation(ours.incarnation)
+            self._acked_peers.clear()
+            self._target_index = None
         elif ours.incarnation == state.incarnation:
-            self._know_us.add(NodeId(message.source))
-            self._look_for_target(NodeId(message.source))
+            self._acked_peers.add(NodeId(message.source))
+            self._maybe_set_target(NodeId(message.source))
 
-    def proceed(self) -> None:
+    def maybe_finish(self) -> None:
         """End the recovery from a lost disk, if all peers know of it and our log has caught up."""
-        if self._target is not None and self._state.commit >= self._target:
-            self._target = None
-            if self._all_know_us:  # Others may have joined since the target was set.
-                self._state.recovered()
+        if self._target_index is not None and self._state.commit >= self._target_index:
+            self._target_index = None
+            if self._all_peers_acked:  # Others may have joined since the target was set.
+                self._state.finish_recovery()
 
     @property
-    def _all_know_us(self) -> bool:
+    def _all_peers_acked(self) -> bool:
         """Return whether every peer has shown that it knows of our restart after the disk loss."""
-        return self._know_us.issuperset(self._state.peers)
+        return self._acked_peers.issuperset(self._state.peers)
 
-    def _look_for_target(self, peer: NodeId) -> None:
+    def _maybe_set_target(self, peer: NodeId) -> None:
         """Remember the commit index of ``peer`` as the index to reach after losing our disk.
 
         This happens only if ``peer`` is the current leader and has committed an entry of its own
@@ -71,11 +71,11 @@ class Recovery:
         """
         state = self._state
         record = self._gossip.records.get(peer)
-        if self._target is not None or not self._all_know_us:
+        if self._target_index is not None or not self._all_peers_acked:
             return
         if (
             record is not None
-            and state.rules.is_leader_evidence(record, state.term)
-            and state.rules.knows_commit_point(record.commit, state.term)
+            and state.rules.claims_leadership(record, state.term)
+            and state.rules.has_committed_in_term(record.commit, state.term)
         ):
-            self._target = record.commit.index
+            self._target_index = record.commit.index

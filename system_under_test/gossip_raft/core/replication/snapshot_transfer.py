@@ -23,32 +23,32 @@ class SnapshotReceiver:
 
     def __init__(self) -> None:
         self._source: NodeId | None = None
-        self._first: SnapshotChunk | None = None
+        self._first_chunk: SnapshotChunk | None = None
         self._image = bytearray()
         self.position = ORIGIN
 
-    def want(self, source: NodeId, position: Position) -> None:
+    def start(self, source: NodeId, position: Position) -> None:
         """Note that ``source`` has a snapshot that we need, at ``position`` or later."""
         self._source = source
-        if self._first is None:
+        if self._first_chunk is None:
             self.position = position
 
-    def is_wanted(self, source: NodeId) -> bool:
+    def is_pulling_from(self, source: NodeId) -> bool:
         """Return whether a pull from ``source`` must ask for a snapshot rather than for entries.
 
-        That holds only for the node last passed to ``want``, which has compacted away the entries
+        That holds only for the node last passed to ``start``, which has compacted away the entries
         that we lack. Any other node may still have them.
         """
         return self._source == source
 
     def next_pull(self, bytes_max: int) -> PullSnapshot:
-        if self._first is None:
+        if self._first_chunk is None:
             return PullSnapshot(ORIGIN, 0, bytes_max)
-        return PullSnapshot(self._first.position, len(self._image), bytes_max)
+        return PullSnapshot(self._first_chunk.position, len(self._image), bytes_max)
 
-    def meets(self, chunk: SnapshotChunk) -> bool:
+    def is_next_chunk(self, chunk: SnapshotChunk) -> bool:
         """Return whether ``chunk`` continues the snapshot bytes received so far."""
-        is_same = self._first is None or _is_same(self._first, chunk)
+        is_same = self._first_chunk is None or _is_same_snapshot(self._first_chunk, chunk)
         return is_same and chunk.offset == len(self._image)
 
     def add(self, chunk: SnapshotChunk) -> bool:
@@ -57,38 +57,38 @@ class SnapshotReceiver:
         If the chunk is empty or has the wrong offset, or the finished snapshot has the wrong size
         or digest, discard everything received.
         """
-        first = self._first
-        if first is None or not _is_same(first, chunk):
-            self._first = first = chunk
+        first = self._first_chunk
+        if first is None or not _is_same_snapshot(first, chunk):
+            self._first_chunk = first = chunk
             self._image.clear()
             self.position = chunk.position
         if chunk.offset != len(self._image) or not chunk.chunk:
-            self.forget()
+            self.reset()
             return False
         self._image += chunk.chunk
         if len(self._image) < first.total:
             return True
         if len(self._image) == first.total and image_digest(bytes(self._image)) == first.digest:
             return True
-        self.forget()
+        self.reset()
         return False
 
     def snapshot(self) -> Snapshot | None:
         """Return the snapshot as soon as it is complete, and ``None`` before."""
-        first = self._first
+        first = self._first_chunk
         if first is None or len(self._image) < first.total:
             return None
         return Snapshot(first.position, first.log_digest, first.membership, bytes(self._image))
 
-    def forget(self) -> None:
-        if self._source is None and self._first is None:
+    def reset(self) -> None:
+        if self._source is None and self._first_chunk is None:
             return
-        self._source = self._first = None
+        self._source = self._first_chunk = None
         self._image = bytearray()
         self.position = ORIGIN
 
 
-def _is_same(one: SnapshotChunk, other: SnapshotChunk) -> bool:
+def _is_same_snapshot(one: SnapshotChunk, other: SnapshotChunk) -> bool:
     return (one.position, one.log_digest, one.total, one.digest) == (
         other.position,
         other.log_digest,
@@ -98,10 +98,10 @@ def _is_same(one: SnapshotChunk, other: SnapshotChunk) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class _Serving:
+class _Transfer:
     snapshot: Snapshot
     digest: int
-    until: Nanos
+    expires_at: Nanos
 
 
 class SnapshotSource:
@@ -113,32 +113,32 @@ class SnapshotSource:
 
     def __init__(self, state: NodeState) -> None:
         self._state = state
-        self.serving: dict[NodeId, _Serving] = {}
+        self.transfers: dict[NodeId, _Transfer] = {}
 
-    def chunk_for(self, puller: NodeId, asked: PullSnapshot) -> SnapshotChunk | None:
+    def chunk_for(self, puller: NodeId, request: PullSnapshot) -> SnapshotChunk | None:
         """Return the chunk that ``puller`` asks for, or ``None`` if there is no snapshot."""
-        serving = self.serving.get(puller)
-        if serving is None or serving.snapshot.position != asked.position:
+        transfer = self.transfers.get(puller)
+        if transfer is None or transfer.snapshot.position != request.position:
             snapshot = self._state.snapshot
             if snapshot is None:
                 return None
-            serving = _Serving(snapshot, image_digest(snapshot.image), self._state.now)
-        snapshot = serving.snapshot
-        until = Nanos(self._state.now + 2 * self._state.config.election_timeout_max_ns)
-        self.serving[puller] = _Serving(snapshot, serving.digest, until)
-        offset = asked.offset if asked.position == snapshot.position else 0
+            transfer = _Transfer(snapshot, image_digest(snapshot.image), self._state.now)
+        snapshot = transfer.snapshot
+        expires_at = Nanos(self._state.now + 2 * self._state.config.election_timeout_max_ns)
+        self.transfers[puller] = _Transfer(snapshot, transfer.digest, expires_at)
+        offset = request.offset if request.position == snapshot.position else 0
         return SnapshotChunk(
             position=snapshot.position,
             log_digest=snapshot.log_digest,
             membership=snapshot.membership,
             total=len(snapshot.image),
-            digest=serving.digest,
+            digest=transfer.digest,
             offset=offset,
-            chunk=snapshot.image[offset : offset + max(1, asked.bytes_max)],
+            chunk=snapshot.image[offset : offset + max(1, request.bytes_max)],
         )
 
     def tick(self) -> None:
         """Forget the transfers whose pullers have been silent for too long."""
-        for puller, serving in tuple(self.serving.items()):
-            if self._state.now >= serving.until:
-                del self.serving[puller]
+        for puller, transfer in tuple(self.transfers.items()):
+            if self._state.now >= transfer.expires_at:
+                del self.transfers[puller]

@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.core.types import Position
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Chains:
+class SyncTree:
     """The chains of nodes that pull from each other, as one node sees them.
 
     Attributes:
@@ -50,15 +50,15 @@ class Chains:
                 children.setdefault(source, []).append(member)
         object.__setattr__(self, "children", children)
 
-    def has_room(self, node: NodeId, child: NodeId) -> bool:
+    def has_capacity(self, node: NodeId, child: NodeId) -> bool:
         """Return whether ``child`` may pull from ``node`` within the limit ``children_max``.
 
         If it already does, it is not counted twice.
         """
         children = self.children.get(node, ())
-        return self.rules.has_room_for_child(len(children) - (child in children), self.children_max)
+        return self.rules.may_add_child(len(children) - (child in children), self.children_max)
 
-    def place(self, node: NodeId) -> int | None:
+    def depth(self, node: NodeId) -> int | None:
         """Return the number of hops from ``node`` to the leader, or ``None`` for a bad chain.
 
         A chain is bad if it does not reach the leader, or is longer than ``depth_max``. It is also
@@ -73,70 +73,70 @@ class Chains:
                 return None
             assert source is not None
             rank = self.children[source].index(node)
-            if not self.rules.has_room_for_child(rank, self.children_max):
+            if not self.rules.may_add_child(rank, self.children_max):
                 return None
             node = source
         return depth if self.rules.may_chain_at(depth, self.depth_max) else None
 
-    def passes(self, node: NodeId, by: NodeId) -> bool:
-        """Return whether the chain of sync sources that starts at ``node`` includes ``by``."""
-        at: NodeId | None = node
+    def has_ancestor(self, node: NodeId, ancestor: NodeId) -> bool:
+        """Return whether the chain of sync sources that starts at ``node`` includes ``ancestor``."""
+        current: NodeId | None = node
         for _ in self.members:
-            at = None if at is None else self.sources.get(at)
-            if at == by:
+            current = None if current is None else self.sources.get(current)
+            if current == ancestor:
                 return True
         return False
 
 
 def choose_within_limits(
-    chains: Chains,
+    tree: SyncTree,
     own: NodeId,
     last: Position,
     usable: Collection[GossipRecord],
-    distances: Mapping[NodeId, Nanos],
+    rtts: Mapping[NodeId, Nanos],
 ) -> NodeId:
     """Choose a source among ``usable`` for the node ``own``, whose log ends at ``last``.
 
-    ``usable`` must include the leader. ``chains`` limits the hops from the leader, and the children
+    ``usable`` must include the leader. ``tree`` limits the hops from the leader, and the children
     (pullers) per node. In order of preference, the result is:
 
     1. The leader, if it has room for another child.
     2. The current source, unless it breaks a limit or an equally good source has a much shorter
-       round trip (``distances``).
+       round trip (``rtts``).
     3. The best source with room: fewest hops from the leader, then nearest, then fewest children.
     4. The leader, although it has no room.
     """
-    leader = chains.leader
-    current = chains.sources.get(own)
-    if chains.has_room(leader, own):
+    leader = tree.leader
+    current = tree.sources.get(own)
+    if tree.has_capacity(leader, own):
         return leader
-    place = chains.place(own)
+    own_depth = tree.depth(own)
     records = {record.node: record for record in usable}
     best: tuple[int, int, int, int] | None = None
-    chosen, stays = leader, False
-    if current is not None and place is not None and current in records:
-        stays = records[current].last >= last
-    if current is not None and stays:
+    chosen, keeps_current = leader, False
+    if current is not None and own_depth is not None and current in records:
+        keeps_current = records[current].last >= last
+    if current is not None and keeps_current:
         chosen = current
-        to_beat = distances.get(current)
-        much_nearer = chains.rules.is_much_nearer
-        usable = [r for r in usable if much_nearer(distances.get(r.node), to_beat)]
+        current_rtt = rtts.get(current)
+        much_nearer = tree.rules.is_much_nearer
+        usable = [r for r in usable if much_nearer(rtts.get(r.node), current_rtt)]
     for record in usable:
         node = record.node
-        at = chains.place(record.node)
-        if at is None or node == leader or chains.passes(node, own):
+        depth = tree.depth(record.node)
+        if depth is None or node == leader or tree.has_ancestor(node, own):
             continue
-        if not chains.rules.may_chain_at(at + 1, chains.depth_max):
+        if not tree.rules.may_chain_at(depth + 1, tree.depth_max):
             continue
-        if not chains.has_room(node, own):
+        if not tree.has_capacity(node, own):
             continue
-        is_higher = place is None or at < place
-        is_ahead = record.last > last and not stays
-        if not (is_ahead or (record.last >= last and is_higher)):
+        is_shallower = own_depth is None or depth < own_depth
+        is_ahead = record.last > last and not keeps_current
+        if not (is_ahead or (record.last >= last and is_shallower)):
             continue
         # Round distances to powers of two, so that the number of children breaks near ties.
-        distance = distances.get(node, Nanos(0)).bit_length()
-        key = (at, distance, len(chains.children.get(node, ())), chains.members.index(node))
+        rtt_bucket = rtts.get(node, Nanos(0)).bit_length()
+        key = (depth, rtt_bucket, len(tree.children.get(node, ())), tree.members.index(node))
         if best is None or key < best:
             best, chosen = key, node
     return chosen

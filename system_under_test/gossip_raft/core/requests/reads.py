@@ -21,7 +21,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.requests.admission import (
     Admission,
     deadline_of,
-    is_over,
+    is_expired,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
@@ -33,17 +33,17 @@ class WaitingRead:
     """A read that waits at the leader until it can be answered safely.
 
     A majority must first confirm the leadership, by answering heartbeats sent after the read
-    arrived. Heartbeats have increasing request IDs, and ``after`` is the lowest ID that counts.
+    arrived. Heartbeats have increasing request IDs, and ``min_heartbeat_id`` is the lowest ID that counts.
 
-    ``index`` is the commit index to wait for, once the leader knows one.
+    ``read_index`` is the commit index to wait for, once the leader knows one.
     """
 
     source: str
     request: RequestId
     read: ReadKeys
-    after: RequestId
+    min_heartbeat_id: RequestId
     deadline: Nanos | None
-    index: LogIndex | None = None
+    read_index: LogIndex | None = None
 
 
 class Reads:
@@ -61,36 +61,36 @@ class Reads:
         self._admission = Admission(state)
         self.lease = Lease(state, gossip)
         self.waiting: deque[WaitingRead] = deque()
-        """The reads not yet answered. While there are any, the leader must call ``proceed``."""
-        self._confirmed: dict[NodeId, RequestId] = {}
-        self._round: RequestId | None = None
-        state.when_leadership_ends.append(self._abandon)
+        """The reads not yet answered. While there are any, the leader must call ``advance``."""
+        self._heartbeat_acks: dict[NodeId, RequestId] = {}
+        self._heartbeat_round: RequestId | None = None
+        state.step_down_callbacks.append(self._on_step_down)
 
     def on_read(self, message: Message, read: ReadKeys) -> None:
         state = self._state
-        refusal = self._admission.refuses(read)
+        refusal = self._admission.check_request(read)
         if refusal is not None:
             state.outbox.answer(message.source, message.request, refusal)
-        elif state.rules.reads_applied_state(read.consistency):
+        elif state.rules.is_local_read(read.consistency):
             self._answer(message.source, message.request, read)
-        elif not state.leads:
+        elif not state.is_leader:
             hint = state.rules.leader_hint(state.leader)
             state.outbox.answer(message.source, message.request, NotLeader(hint))
-        elif (refusal := self._admission.refuses_read(len(self.waiting))) is not None:
+        elif (refusal := self._admission.check_read(len(self.waiting))) is not None:
             state.outbox.answer(message.source, message.request, refusal)
         else:
-            after = state.outbox.next_request
+            min_heartbeat_id = state.outbox.next_request_id
             deadline = deadline_of(read, state.now)
-            waiting = WaitingRead(message.source, message.request, read, after, deadline)
+            waiting = WaitingRead(message.source, message.request, read, min_heartbeat_id, deadline)
             self.waiting.append(waiting)
 
     def on_read_log(self, message: Message, read: ReadLog) -> None:
         state = self._state
         entries: list[Entry] = []
-        room = state.config.batch_bytes_max
+        budget_bytes = state.config.batch_bytes_max
         for entry in self._machine.raw_entries(read.first, read.entries_max):
-            room -= bytes_of_commands(entry.commands)
-            if entries and room < 0:
+            budget_bytes -= bytes_of_commands(entry.commands)
+            if entries and budget_bytes < 0:
                 break
             entries.append(entry)
         answer = LogEntries(tuple(entries), state.applied, self._machine.raw_compacted)
@@ -99,7 +99,7 @@ class Reads:
     def on_heartbeat_reply(self, message: Message) -> None:
         """Count the reply as confirming our leadership if the peer is in our term (PROTOCOL D7)."""
         state = self._state
-        if not state.leads or not state.rules.is_confirmation(message, state.term):
+        if not state.is_leader or not state.rules.is_confirmation(message, state.term):
             return
         if message.source not in self._gossip.peers:
             return  # The sender is not a member, so it counts in no quorum.
@@ -108,27 +108,29 @@ class Reads:
         if record is not None and state.rules.is_out_of_quorums(record):
             return
         self.lease.on_heartbeat_reply(message)
-        self._confirmed[peer] = max(self._confirmed.get(peer, RequestId(0)), message.request)
+        self._heartbeat_acks[peer] = max(
+            self._heartbeat_acks.get(peer, RequestId(0)), message.request
+        )
 
     def tick(self) -> None:
         """Refuse expired reads. If any remain, send new heartbeats to confirm our leadership."""
         if self.waiting:
-            self._give_up_late()
+            self._expire_reads()
         if self.waiting:
-            self._round = self._gossip.broadcast()
+            self._heartbeat_round = self._gossip.broadcast()
 
-    def proceed(self) -> None:
+    def advance(self) -> None:
         """Answer the reads that are ready, and send heartbeats if the remaining reads need them."""
-        if not self.waiting or not self._state.leads:
+        if not self.waiting or not self._state.is_leader:
             return
-        self._note_index()
+        self._assign_read_index()
         self._answer_by_lease()
         if not self.waiting:
             return
         if self._needs_round():
-            self._round = self._gossip.broadcast()
+            self._heartbeat_round = self._gossip.broadcast()
         while self.waiting and self._is_answerable(self.waiting[0]):
-            self._settle(self.waiting.popleft())
+            self._complete(self.waiting.popleft())
 
     def _answer_by_lease(self) -> None:
         """Answer lease reads ahead of the other waiting reads, if the lease is held."""
@@ -140,28 +142,28 @@ class Reads:
             return
         if not self.lease.is_held:
             return
-        waiting_still: deque[WaitingRead] = deque()
+        remaining: deque[WaitingRead] = deque()
         for waiting in self.waiting:
             if rules.may_use_lease(waiting.read.consistency) and self._is_applied(waiting):
-                self._settle(waiting)
+                self._complete(waiting)
             else:
-                waiting_still.append(waiting)
-        self.waiting = waiting_still
+                remaining.append(waiting)
+        self.waiting = remaining
 
-    def _settle(self, waiting: WaitingRead) -> None:
-        if is_over(waiting.deadline, self._state.now):
-            self._refuse_late(waiting)
+    def _complete(self, waiting: WaitingRead) -> None:
+        if is_expired(waiting.deadline, self._state.now):
+            self._refuse_expired(waiting)
         else:
             self._answer(waiting.source, waiting.request, waiting.read)
 
-    def _give_up_late(self) -> None:
+    def _expire_reads(self) -> None:
         now = self._state.now
         for waiting in self.waiting:
-            if is_over(waiting.deadline, now):
-                self._refuse_late(waiting)
-        self.waiting = deque(w for w in self.waiting if not is_over(w.deadline, now))
+            if is_expired(waiting.deadline, now):
+                self._refuse_expired(waiting)
+        self.waiting = deque(w for w in self.waiting if not is_expired(w.deadline, now))
 
-    def _refuse_late(self, waiting: WaitingRead) -> None:
+    def _refuse_expired(self, waiting: WaitingRead) -> None:
         unavailable = Unavailable("the deadline passed before the read was confirmed")
         self._state.outbox.answer(waiting.source, waiting.request, unavailable)
 
@@ -170,33 +172,37 @@ class Reads:
 
         Only one round runs at a time; it serves all reads that arrived before it began.
         """
-        if self._round is None:
+        if self._heartbeat_round is None:
             return True
-        return self.waiting[-1].after > self._round and self._is_confirmed(self._round)
+        return self.waiting[-1].min_heartbeat_id > self._heartbeat_round and self._is_confirmed(
+            self._heartbeat_round
+        )
 
-    def _note_index(self) -> None:
+    def _assign_read_index(self) -> None:
         """Set the commit index to wait for, in each pending read that has none yet.
 
         Do nothing until the leader has committed an entry of its own term.
         """
         state = self._state
-        if not state.rules.knows_commit_point(state.commit_point, state.term):
+        if not state.rules.has_committed_in_term(state.commit_point, state.term):
             return
         for waiting in reversed(self.waiting):
-            if waiting.index is not None:
+            if waiting.read_index is not None:
                 break
-            waiting.index = state.rules.read_index(state.commit, state.applied)
+            waiting.read_index = state.rules.read_index(state.commit, state.applied)
 
     def _is_answerable(self, waiting: WaitingRead) -> bool:
-        return self._is_applied(waiting) and self._is_confirmed(waiting.after)
+        return self._is_applied(waiting) and self._is_confirmed(waiting.min_heartbeat_id)
 
     def _is_applied(self, waiting: WaitingRead) -> bool:
-        return waiting.index is not None and self._state.applied >= waiting.index
+        return waiting.read_index is not None and self._state.applied >= waiting.read_index
 
-    def _is_confirmed(self, after: RequestId) -> bool:
+    def _is_confirmed(self, min_heartbeat_id: RequestId) -> bool:
         state = self._state
-        confirming = [peer for peer, request in self._confirmed.items() if request >= after]
-        confirmations = state.counted((*confirming, state.id))
+        confirming = [
+            peer for peer, request in self._heartbeat_acks.items() if request >= min_heartbeat_id
+        ]
+        confirmations = state.count_voters((*confirming, state.id))
         return state.rules.confirms_leadership(confirmations, len(state.membership.voters))
 
     def _answer(self, source: str, request: RequestId, read: ReadKeys) -> None:
@@ -204,11 +210,11 @@ class Reads:
         answer = Values(self._state.applied, read.consistency, values)
         self._state.outbox.answer(source, request, answer)
 
-    def _abandon(self) -> None:
-        if self._state.rules.reads_end_with_leadership():
+    def _on_step_down(self) -> None:
+        if self._state.rules.drops_reads_on_step_down():
             for waiting in self.waiting:
                 unavailable = Unavailable("leadership ended before the read was confirmed")
                 self._state.outbox.answer(waiting.source, waiting.request, unavailable)
             self.waiting.clear()
-        self._confirmed.clear()
-        self._round = None
+        self._heartbeat_acks.clear()
+        self._heartbeat_round = None

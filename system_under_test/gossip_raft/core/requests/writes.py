@@ -20,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.requests.admission import (
     Admission,
     deadline_of,
-    is_over,
+    is_expired,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
@@ -62,65 +62,67 @@ class Writes:
         self._machine = machine
         self._admission = Admission(state)
         self._waiters: dict[Position, list[Waiter]] = {}
-        self._waiting = 0
+        self._waiter_count = 0
         self._pending: dict[ClientId, tuple[int, Position]] = {}
-        self._leads_term = Term(0)
-        state.when_leadership_ends.append(self._abandon)
+        self._leader_term = Term(0)
+        state.step_down_callbacks.append(self._on_step_down)
 
     def on_put(self, message: Message, put: PutEntries) -> None:
         """Append a write, unless it is a repeat. The client is answered once it is applied."""
         state, session = self._state, put.session
-        if not state.leads:
-            self._refer(message, put)
+        if not state.is_leader:
+            self._forward_or_redirect(message, put)
             return
         self._begin_term()
-        known = self._known(session)
-        if known is None:
-            refusal = self._admission.refuses(put)
-            refusal = refusal or self._admission.refuses_write(put, self._waiting)
+        status = self._find_duplicate(session)
+        if status is None:
+            refusal = self._admission.check_request(put)
+            refusal = refusal or self._admission.check_write(put, self._waiter_count)
             if refusal is not None:
                 self._refuse(message, put, refusal)
                 return
             entry = state.propose(session, put.commands)
-            known = Position(entry.term, entry.index)
-            self._pending[session.client] = (session.sequence, known)
-        elif isinstance(known, Position) and not self._has_room():
-            known = Lost("overloaded: too many clients are waiting; the write may still commit")
+            status = Position(entry.term, entry.index)
+            self._pending[session.client] = (session.sequence, status)
+        elif isinstance(status, Position) and not self._has_capacity():
+            status = Lost("overloaded: too many clients are waiting; the write may still commit")
         if put.acknowledge_to is not None:
             state.outbox.answer(message.source, message.request, Forwarded(state.id))
         deadline = deadline_of(put, state.now)
         waiter = Waiter(message.source, message.request, session, put.acknowledge_to, deadline)
-        if isinstance(known, Position):
-            self._waiters.setdefault(state.rules.awaited(known), []).append(waiter)
-            self._waiting += 1
+        if isinstance(status, Position):
+            self._waiters.setdefault(state.rules.waiter_key(status), []).append(waiter)
+            self._waiter_count += 1
         else:
-            self._tell(waiter, known)
+            self._send_answer(waiter, status)
 
-    def applied(self, entry: Entry, answer: SessionAnswer) -> None:
+    def on_applied(self, entry: Entry, answer: SessionAnswer) -> None:
         """Answer the clients that wait for ``entry``, which is committed and applied."""
         position = Position(entry.term, entry.index)
         if entry.session is not None:
             client = entry.session.client
             if self._pending.get(client, (0, None))[1] == position:
                 del self._pending[client]
-        waiters = self._waiters.pop(self._state.rules.awaited(position), ())
-        self._waiting -= len(waiters)
+        waiters = self._waiters.pop(self._state.rules.waiter_key(position), ())
+        self._waiter_count -= len(waiters)
         for waiter in waiters:
-            self._tell(waiter, Results(answer.position, answer.results))
+            self._send_answer(waiter, Results(answer.position, answer.results))
 
     def tick(self) -> None:
         """Answer ``Lost`` to clients whose deadline has passed, and forget them."""
         now = self._state.now
         for position, waiters in tuple(self._waiters.items()):
-            if not any(is_over(waiter.deadline, now) for waiter in waiters):
+            if not any(is_expired(waiter.deadline, now) for waiter in waiters):
                 continue
-            self._waiters[position] = [w for w in waiters if not is_over(w.deadline, now)]
+            self._waiters[position] = [w for w in waiters if not is_expired(w.deadline, now)]
             for waiter in waiters:
-                if is_over(waiter.deadline, now):
-                    self._waiting -= 1
-                    self._tell(waiter, Lost("the deadline passed before the entry was committed"))
+                if is_expired(waiter.deadline, now):
+                    self._waiter_count -= 1
+                    self._send_answer(
+                        waiter, Lost("the deadline passed before the entry was committed")
+                    )
 
-    def _known(self, session: Session) -> Results | Lost | Position | None:
+    def _find_duplicate(self, session: Session) -> Results | Lost | Position | None:
         """Look up a request that may be a retry.
 
         Return ``Results`` if it was applied, and its log position if it is appended but not yet
@@ -128,29 +130,33 @@ class Writes:
         new.
         """
         rules = self._state.rules
-        first = self._machine.answer_of(session.client)
-        if first is not None and rules.is_repeat(session.sequence, first.sequence):
-            if first.sequence == session.sequence:
-                return Results(first.position, first.results)
-            return _stale(session, first.sequence)
-        newest, position = self._pending.get(session.client, (0, None))
-        if position is None or not rules.is_repeat(session.sequence, newest):
+        cached = self._machine.cached_answer(session.client)
+        if cached is not None and rules.is_duplicate(session.sequence, cached.sequence):
+            if cached.sequence == session.sequence:
+                return Results(cached.position, cached.results)
+            return _stale_request_answer(session, cached.sequence)
+        last_sequence, position = self._pending.get(session.client, (0, None))
+        if position is None or not rules.is_duplicate(session.sequence, last_sequence):
             return None
-        return position if newest == session.sequence else _stale(session, newest)
+        return (
+            position
+            if last_sequence == session.sequence
+            else _stale_request_answer(session, last_sequence)
+        )
 
-    def _has_room(self) -> bool:
+    def _has_capacity(self) -> bool:
         state = self._state
-        return state.rules.has_room(self._waiting, state.config.writes_waiting_max)
+        return state.rules.has_capacity(self._waiter_count, state.config.writes_waiting_max)
 
     def _refuse(self, message: Message, put: PutEntries, refusal: Unavailable) -> None:
         """Send the refusal to the sender, or straight to the client if ``put`` was forwarded."""
         outbox = self._state.outbox
         if put.acknowledge_to is not None and message.source in self._state.peers:
-            outbox.ask(put.acknowledge_to, AckEntries(put.session, refusal))
+            outbox.request(put.acknowledge_to, AckEntries(put.session, refusal))
         else:
             outbox.answer(message.source, message.request, refusal)
 
-    def _refer(self, message: Message, put: PutEntries) -> None:
+    def _forward_or_redirect(self, message: Message, put: PutEntries) -> None:
         """Handle a write that we cannot append, as we do not lead.
 
         A client can give an address (``acknowledge_to``) at which the leader can answer it
@@ -159,14 +165,14 @@ class Writes:
         """
         outbox, rules, address = self._state.outbox, self._state.rules, put.acknowledge_to
         leader = rules.leader_hint(self._state.leader)
-        refusal = self._admission.refuses(put)
+        refusal = self._admission.check_request(put)
         if refusal is not None:
             self._refuse(message, put, refusal)
         elif address is not None and message.source in self._state.peers:
             # A peer forwarded it to us on a wrong hint; forwarding it again could cause a loop.
-            outbox.ask(address, AckEntries(put.session, NotLeader(leader)))
+            outbox.request(address, AckEntries(put.session, NotLeader(leader)))
         elif address is not None and leader is not None:
-            outbox.ask(leader, rules.forwarded(put))
+            outbox.request(leader, rules.request_to_forward(put))
             outbox.answer(message.source, message.request, Forwarded(leader))
         else:
             outbox.answer(message.source, message.request, NotLeader(leader))
@@ -177,29 +183,29 @@ class Writes:
         It holds each client's latest request, so that a retry is not appended a second time.
         """
         state = self._state
-        if self._leads_term == state.term:
+        if self._leader_term == state.term:
             return
-        self._leads_term = state.term
+        self._leader_term = state.term
         self._pending = {
             entry.session.client: (entry.session.sequence, Position(entry.term, entry.index))
-            for entry in state.log.after(state.applied, len(state.log))
+            for entry in state.log.entries_after(state.applied, len(state.log))
             if entry.session is not None
         }
 
-    def _abandon(self) -> None:
+    def _on_step_down(self) -> None:
         for position, waiters in tuple(self._waiters.items()):
-            answer = self._state.rules.answer_when_deposed(position)
+            answer = self._state.rules.answer_on_step_down(position)
             if answer is None:
                 continue
             del self._waiters[position]
-            self._waiting -= len(waiters)
+            self._waiter_count -= len(waiters)
             for waiter in waiters:
-                self._tell(waiter, answer)
+                self._send_answer(waiter, answer)
 
-    def _tell(self, waiter: Waiter, answer: Results | Lost | Unavailable) -> None:
+    def _send_answer(self, waiter: Waiter, answer: Results | Lost | Unavailable) -> None:
         outbox = self._state.outbox
         if isinstance(answer, Results):
-            outbox.sent_claims.append(
+            outbox.send_events.append(
                 Answered(
                     UNSTAMPED,
                     index=answer.position.index,
@@ -211,13 +217,13 @@ class Writes:
         if waiter.acknowledge_to is None:
             outbox.answer(waiter.source, waiter.request, answer)
         else:
-            outbox.ask(waiter.acknowledge_to, AckEntries(waiter.session, answer))
+            outbox.request(waiter.acknowledge_to, AckEntries(waiter.session, answer))
 
 
-def _stale(session: Session, newest: int) -> Lost:
+def _stale_request_answer(session: Session, last_sequence: int) -> Lost:
     # ``Unavailable`` would claim that the request never took effect. It may have, before the client
     # sent a newer one; we cannot tell, because only the answer to the newest request is kept.
     return Lost(
         f"request {session.sequence} is outdated: {session.client} has already sent request"
-        f" {newest}"
+        f" {last_sequence}"
     )

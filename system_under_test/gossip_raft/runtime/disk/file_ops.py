@@ -6,29 +6,29 @@ import os
 from pathlib import Path
 
 
-class Files:
+class FileOps:
     """File operations. Each method makes one system call, and raises ``OSError`` if it fails."""
 
     def open(self, path: Path, flags: int) -> int:
         return os.open(path, flags | os.O_CLOEXEC, 0o644)
 
-    def write(self, file: int, data: memoryview) -> int:
+    def write(self, fd: int, data: memoryview) -> int:
         """Write ``data`` or a part of it; return how many bytes were written."""
-        return os.write(file, data)
+        return os.write(fd, data)
 
-    def sync(self, file: int) -> None:
+    def sync(self, fd: int) -> None:
         """Make the file's contents and size survive a power loss."""
-        os.fdatasync(file)
+        os.fdatasync(fd)
 
-    def truncate(self, file: int, size: int) -> None:
-        os.ftruncate(file, size)
+    def truncate(self, fd: int, size_bytes: int) -> None:
+        os.ftruncate(fd, size_bytes)
 
-    def reserve(self, file: int, size: int) -> None:
-        """Reserve space on disk for the first ``size`` bytes."""
-        os.posix_fallocate(file, 0, size)
+    def reserve(self, fd: int, size_bytes: int) -> None:
+        """Reserve space on disk for the first ``size_bytes`` bytes."""
+        os.posix_fallocate(fd, 0, size_bytes)
 
-    def close(self, file: int) -> None:
-        os.close(file)
+    def close(self, fd: int) -> None:
+        os.close(fd)
 
     def rename(self, source: Path, target: Path) -> None:
         source.replace(target)

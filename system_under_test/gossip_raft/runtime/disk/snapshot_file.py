@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     require,
 )
 
-_NAME: Final = re.compile(r"snapshot-[0-9]{20}\.bin")
+_SNAPSHOT_FILE_NAME: Final = re.compile(r"snapshot-[0-9]{20}\.bin")
 
 
 def snapshot_path(directory: Path, index: int) -> Path:
@@ -39,7 +39,7 @@ def snapshot_path(directory: Path, index: int) -> Path:
 
 
 def is_snapshot(path: Path) -> bool:
-    return _NAME.fullmatch(path.name) is not None
+    return _SNAPSHOT_FILE_NAME.fullmatch(path.name) is not None
 
 
 def encode_snapshot(owner: Owner, snapshot: Snapshot) -> bytes:
@@ -55,7 +55,7 @@ def encode_snapshot(owner: Owner, snapshot: Snapshot) -> bytes:
     )
 
 
-def name_of(snapshot: Snapshot, data: bytes) -> SnapshotName:
+def snapshot_name(snapshot: Snapshot, data: bytes) -> SnapshotName:
     """Return the log's reference to ``snapshot``: its index, and the checksum of its file."""
     return SnapshotName(snapshot.position.index, zlib.crc32(data))
 

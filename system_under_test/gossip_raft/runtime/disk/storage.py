@@ -17,9 +17,9 @@ from typing import Final
 from hearsay.base.names import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     Owner,
-    Recovered,
+    RecoveredLog,
     SnapshotName,
-    disk_lost,
+    state_after_disk_loss,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -30,16 +30,16 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.ports import Clock
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
-from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import (
     encode_snapshot,
     is_snapshot,
-    name_of,
     read_snapshot,
+    snapshot_name,
     snapshot_path,
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
-    log_anew,
+    encode_log,
     owner_record,
     persist_record,
     recover,
@@ -52,11 +52,11 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 )
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
-CROWDED_MAX: Final = Nanos(1_000_000)
+BUSY_GAP_MAX: Final = Nanos(1_000_000)
 """One of two thresholds that decide whether a write runs in the event loop or in a thread.
 
 A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
-handing it to a thread would take longer. But if the last write ended less than ``CROWDED_MAX`` ago,
+handing it to a thread would take longer. But if the last write ended less than ``BUSY_GAP_MAX`` ago,
 even a small write runs in a thread, so that the event loop can batch the next writes meanwhile.
 """
 BALLAST_BYTES: Final = 4 * 1024 * 1024
@@ -65,8 +65,8 @@ BALLAST_BYTES: Final = 4 * 1024 * 1024
 It is deleted when the disk is full, so that the node can still write its term and vote.
 """
 RETRY_S: Final = 0.5
-_IS_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
-_APPEND: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
+_DISK_FULL_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
+_APPEND_FLAGS: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
 
 
 IDENTITY: Final = "identity"
@@ -93,7 +93,7 @@ class DataDirectory:
         try:
             if not path.is_dir():
                 path.mkdir(parents=True)
-                Files().sync_directory(path.parent)
+                FileOps().sync_directory(path.parent)
             self._lock = os.open(path / "lock", os.O_RDWR | os.O_CREAT, 0o644)
         except OSError as error:
             raise StorageError(f"data directory {path}: {error.strerror}") from error
@@ -122,7 +122,7 @@ class FileStorage:
        ``on_full`` is called on the event loop when the disk becomes full and when it has room
        again. While it is full, writes use the space freed by deleting a reserve file, the
        *ballast*.
-    5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for recovery from
+    5. If ``rebuild_incarnation`` is given, a directory that is empty or damaged is set up for recovery from
        a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A sound directory
        is used as it is.
     """
@@ -135,20 +135,20 @@ class FileStorage:
         clock: Clock | None = None,
         *,
         on_full: Callable[[bool], None] = lambda _: None,
-        rebuild_as: Incarnation | None = None,
-        files: Files | None = None,
+        rebuild_incarnation: Incarnation | None = None,
+        files: FileOps | None = None,
     ) -> None:
         self._directory = directory
         self._owner = owner
         self._on_error = on_error
         self._on_full = on_full
-        self._rebuild_as = rebuild_as
-        self._files = Files() if files is None else files
-        self._file = -1
-        self._end = 0
+        self._rebuild_incarnation = rebuild_incarnation
+        self._files = FileOps() if files is None else files
+        self._wal_fd = -1
+        self._end_offset = 0
         self._state = DurableState()
         self._appended: list[Entry] = []
-        self._name: SnapshotName | None = None
+        self._snapshot_name: SnapshotName | None = None
         self._worker = ThreadPoolExecutor(max_workers=1, thread_name_prefix="storage")
         self._clock: Clock = MonotonicClock() if clock is None else clock
         self._sync_ns = QUICK_SYNC_MAX
@@ -174,43 +174,43 @@ class FileStorage:
             try:
                 is_new = self._open()
             except CorruptLog as damage:
-                if self._rebuild_as is None:
+                if self._rebuild_incarnation is None:
                     raise
                 self.damage = damage
-                self._set_aside(self._rebuild_as)
+                self._quarantine_wal(self._rebuild_incarnation)
                 is_new = True
-            if is_new and self._rebuild_as is not None:
-                self._rewrite(disk_lost(self._rebuild_as), None)
+            if is_new and self._rebuild_incarnation is not None:
+                self._rewrite(state_after_disk_loss(self._rebuild_incarnation), None)
             elif is_new:
                 self._append(owner_record(self._owner))
-            self._note_identity()
+            self._write_identity()
             self._remove_leftovers()
-            self._has_ballast = self._take_ballast()
+            self._has_ballast = self._reserve_ballast()
         except (OSError, NoSpace) as error:
             raise StorageError(f"{self._directory.wal}: {error}") from error
         return self._state
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         assert not self._writing, "persist() was called while another write is under way"
         if self._broken:
             return
         self._writing = True
-        if self._will_be_quick(persist):
+        if self._should_write_inline(persist):
             try:
                 self._write(persist)
             except (OSError, StorageError) as error:
-                self._ended(persist, durable, error)
+                self._on_write_done(persist, on_durable, error)
             else:
-                self._ended(persist, durable, None)
+                self._on_write_done(persist, on_durable, None)
         else:
-            self._start(persist, durable)
+            self._write_in_thread(persist, on_durable)
 
-    def _will_be_quick(self, persist: Persist) -> bool:
-        crowded = self._clock.now() - self._synced_at < CROWDED_MAX
+    def _should_write_inline(self, persist: Persist) -> bool:
+        is_busy = self._clock.now() - self._synced_at < BUSY_GAP_MAX
         is_small = persist.snapshot is None and persist.compact_to is None
-        return is_small and self._sync_ns < QUICK_SYNC_MAX and not crowded
+        return is_small and self._sync_ns < QUICK_SYNC_MAX and not is_busy
 
-    def give_up_ballast(self) -> bool:
+    def release_ballast(self) -> bool:
         """Delete the ballast, a file that only reserves disk space; return whether we did.
 
         Other writers, such as the trace recorder, call this when they find the disk full.
@@ -219,9 +219,9 @@ class FileStorage:
             return False
         self._has_ballast = False
         self._files.remove(self._directory.ballast)
-        self._is_full(True)
+        self._set_full(True)
         if self._timer is None:
-            self._later(self._look_for_space)
+            self._schedule_retry(self._retry_ballast)
         return True
 
     def close(self) -> None:
@@ -230,9 +230,9 @@ class FileStorage:
         if self._timer is not None:
             self._timer.cancel()
         self._worker.shutdown(wait=True)
-        if self._file >= 0:
-            self._files.close(self._file)
-            self._file = -1
+        if self._wal_fd >= 0:
+            self._files.close(self._wal_fd)
+            self._wal_fd = -1
         with contextlib.suppress(OSError):
             self._files.remove(self._directory.ballast)  # Only a running node needs it.
 
@@ -240,28 +240,28 @@ class FileStorage:
 
     def _open(self) -> bool:
         """Open the log and read the state from it. Return true if the log is new or empty."""
-        file = self._directory.wal
-        if not file.exists():
+        path = self._directory.wal
+        if not path.exists():
             self._check_is_new()
-        self._file = self._files.open(file, _APPEND)
-        data = file.read_bytes()
-        recovered = recover(data, file)
+        self._wal_fd = self._files.open(path, _APPEND_FLAGS)
+        data = path.read_bytes()
+        recovered = recover(data, path)
         if recovered.owner is None:
             self._check_is_new()
         elif recovered.owner != self._owner:
-            raise StorageError(f"{file} is the log of {recovered.owner}, not {self._owner}")
+            raise StorageError(f"{path} is the log of {recovered.owner}, not {self._owner}")
         self._state = replace(recovered.state, snapshot=self._snapshot_of(recovered))
-        self._name = recovered.snapshot
-        self._end = recovered.end
-        self.torn_bytes = len(data) - recovered.end
+        self._snapshot_name = recovered.snapshot
+        self._end_offset = recovered.end_offset
+        self.torn_bytes = len(data) - recovered.end_offset
         if self.torn_bytes:
-            self._files.truncate(self._file, self._end)
+            self._files.truncate(self._wal_fd, self._end_offset)
         # The last record may be in the page cache only, and must be on disk before anybody relies
         # on it. If its sync had failed, Linux would skip it now, unless it is written again.
-        with file.open("r+b") as log:
-            log.seek(recovered.last)
-            log.write(data[recovered.last : recovered.end])
-        os.fsync(self._file)
+        with path.open("r+b") as log:
+            log.seek(recovered.last_offset)
+            log.write(data[recovered.last_offset : recovered.end_offset])
+        os.fsync(self._wal_fd)
         self._files.sync_directory(self._directory.path)
         return recovered.owner is None
 
@@ -275,137 +275,144 @@ class FileStorage:
         if identity.exists() or any(map(is_snapshot, path.iterdir())):
             raise CorruptLog(self._directory.wal, 0, "the log is missing, but the node ran before")
 
-    def _snapshot_of(self, recovered: Recovered) -> Snapshot | None:
+    def _snapshot_of(self, recovered: RecoveredLog) -> Snapshot | None:
         if recovered.snapshot is None:
             return None
         return read_snapshot(self._directory.path, recovered.snapshot)
 
-    def _set_aside(self, incarnation: Incarnation) -> None:
+    def _quarantine_wal(self, incarnation: Incarnation) -> None:
         wal = self._directory.wal
-        if self._file >= 0:
-            self._files.close(self._file)
-            self._file = -1
+        if self._wal_fd >= 0:
+            self._files.close(self._wal_fd)
+            self._wal_fd = -1
         if wal.exists():
-            kept = wal.with_name(f"{wal.name}.damaged-{incarnation}")
-            self._files.remove(kept)
-            self._files.link(wal, kept)
+            backup = wal.with_name(f"{wal.name}.damaged-{incarnation}")
+            self._files.remove(backup)
+            self._files.link(wal, backup)
 
-    def _note_identity(self) -> None:
+    def _write_identity(self) -> None:
         """Write the identity file, so that a later start can tell a lost log from a new node."""
         identity = self._directory.identity
         if not identity.exists():
             text = f"{self._owner.cluster} {self._owner.node}\n".encode()
-            self._files.close(self._put_in_place(identity, text))
+            self._files.close(self._write_atomically(identity, text))
 
     def _remove_leftovers(self) -> None:
-        named = (self._directory.wal, self._directory.identity)
+        known_files = (self._directory.wal, self._directory.identity)
         for path in sorted(self._directory.path.iterdir()):
-            is_old = is_snapshot(path) and (self._name is None or path != self._path_of(self._name))
-            meant = path.with_suffix("")
-            if is_old or (path.suffix == ".tmp" and (meant in named or is_snapshot(meant))):
+            is_old = is_snapshot(path) and (
+                self._snapshot_name is None or path != self._path_of(self._snapshot_name)
+            )
+            target = path.with_suffix("")
+            if is_old or (path.suffix == ".tmp" and (target in known_files or is_snapshot(target))):
                 self._files.remove(path)
 
     # --- writing, in the worker's thread ------------------------------------------
 
     def _write(self, persist: Persist) -> None:
         try:
-            self._attempt(persist)
+            self._try_write(persist)
         except NoSpace:
             if not self._has_ballast:
                 raise
             self._has_ballast = False
             self._files.remove(self._directory.ballast)
-            self._attempt(persist)
+            self._try_write(persist)
 
-    def _attempt(self, persist: Persist) -> None:
+    def _try_write(self, persist: Persist) -> None:
         if persist.snapshot is not None or persist.compact_to is not None:
-            self._rewrite(persist.applied_to(self._durable()), persist.snapshot)
+            self._rewrite(persist.applied_to(self._durable_state()), persist.snapshot)
             self._remove_leftovers()
             return
-        self._append(persist_record(persist, self._end))
+        self._append(persist_record(persist, self._end_offset))
         if persist.truncate_from is not None:
-            self._state = persist.applied_to(self._durable())
+            self._state = persist.applied_to(self._durable_state())
             self._appended.clear()
         else:
             self._appended += persist.entries
             self._state = replace(self._state, hard=persist.hard)
 
-    def _durable(self) -> DurableState:
+    def _durable_state(self) -> DurableState:
         """Return the state on disk. This takes time linear in the log, so call it rarely."""
         return Persist(self._state.hard, None, tuple(self._appended)).applied_to(self._state)
 
     def _append(self, record: bytes) -> None:
         try:
-            self._write_all(self._file, record)
+            self._write_all(self._wal_fd, record)
         except NoSpace:
-            self._files.truncate(self._file, self._end)
+            self._files.truncate(self._wal_fd, self._end_offset)
             raise
-        began = self._clock.now()
-        self._files.sync(self._file)
+        started_at = self._clock.now()
+        self._files.sync(self._wal_fd)
         self._synced_at = self._clock.now()
-        self._sync_ns = Nanos(self._synced_at - began)
-        self._end += len(record)
+        self._sync_ns = Nanos(self._synced_at - started_at)
+        self._end_offset += len(record)
 
     def _rewrite(self, state: DurableState, snapshot: Snapshot | None) -> None:
         """Replace the log by a new one that holds ``state``; write ``snapshot`` first, if any."""
-        name = self._name
+        name = self._snapshot_name
         if snapshot is not None:
             data = encode_snapshot(self._owner, snapshot)
-            name = name_of(snapshot, data)
-            self._files.close(self._put_in_place(self._path_of(name), data))
-        data = log_anew(self._owner, state, name)
-        file = self._put_in_place(self._directory.wal, data)
-        if self._file >= 0:
-            self._files.close(self._file)
-        self._file, self._end, self._name, self._state = file, len(data), name, state
+            name = snapshot_name(snapshot, data)
+            self._files.close(self._write_atomically(self._path_of(name), data))
+        data = encode_log(self._owner, state, name)
+        fd = self._write_atomically(self._directory.wal, data)
+        if self._wal_fd >= 0:
+            self._files.close(self._wal_fd)
+        self._wal_fd, self._end_offset, self._snapshot_name, self._state = (
+            fd,
+            len(data),
+            name,
+            state,
+        )
         self._appended.clear()
 
-    def _put_in_place(self, path: Path, data: bytes) -> int:
+    def _write_atomically(self, path: Path, data: bytes) -> int:
         """Write ``data`` to ``path`` atomically and durably; return the open file descriptor."""
-        new = path.with_name(f"{path.name}.tmp")
-        file = self._open_new(new)
+        temp_path = path.with_name(f"{path.name}.tmp")
+        fd = self._open_new(temp_path)
         try:
-            self._write_all(file, data)
+            self._write_all(fd, data)
         except NoSpace:
-            self._files.close(file)
-            self._files.remove(new)
+            self._files.close(fd)
+            self._files.remove(temp_path)
             raise
-        self._files.sync(file)
-        self._files.rename(new, path)
+        self._files.sync(fd)
+        self._files.rename(temp_path, path)
         self._files.sync_directory(self._directory.path)
-        return file
+        return fd
 
     def _open_new(self, path: Path) -> int:
         try:
-            return self._files.open(path, _APPEND | os.O_TRUNC)
+            return self._files.open(path, _APPEND_FLAGS | os.O_TRUNC)
         except OSError as error:
-            raise _translated(error) from error
+            raise _translate_error(error) from error
 
-    def _write_all(self, file: int, data: bytes) -> None:
+    def _write_all(self, fd: int, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
             try:
-                rest = rest[self._files.write(file, rest) :]
+                rest = rest[self._files.write(fd, rest) :]
             except OSError as error:
-                raise _translated(error) from error
+                raise _translate_error(error) from error
 
-    def _take_ballast(self) -> bool:
+    def _reserve_ballast(self) -> bool:
         """Reserve emergency space in a file, the ballast; return false if the disk is full."""
         try:
-            file = self._files.open(self._directory.ballast, os.O_RDWR | os.O_CREAT)
+            fd = self._files.open(self._directory.ballast, os.O_RDWR | os.O_CREAT)
         except OSError as error:
-            if error.errno in _IS_FULL:
+            if error.errno in _DISK_FULL_ERRNOS:
                 return False
             raise
         try:
-            self._files.reserve(file, BALLAST_BYTES)
+            self._files.reserve(fd, BALLAST_BYTES)
         except OSError as error:
-            if error.errno not in _IS_FULL:
+            if error.errno not in _DISK_FULL_ERRNOS:
                 raise
             self._files.remove(self._directory.ballast)
             return False
         finally:
-            self._files.close(file)
+            self._files.close(fd)
         return True
 
     def _path_of(self, name: SnapshotName) -> Path:
@@ -413,69 +420,69 @@ class FileStorage:
 
     # --- on the event loop ----------------------------------------------------------
 
-    def _start(self, persist: Persist, durable: Callable[[], None]) -> None:
-        written = asyncio.get_running_loop().run_in_executor(self._worker, self._write, persist)
-        written.add_done_callback(partial(self._finish, persist, durable))
+    def _write_in_thread(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        future = asyncio.get_running_loop().run_in_executor(self._worker, self._write, persist)
+        future.add_done_callback(partial(self._on_thread_done, persist, on_durable))
 
-    def _finish(
-        self, persist: Persist, durable: Callable[[], None], written: asyncio.Future[None]
+    def _on_thread_done(
+        self, persist: Persist, on_durable: Callable[[], None], future: asyncio.Future[None]
     ) -> None:
-        self._ended(persist, durable, written.exception())
+        self._on_write_done(persist, on_durable, future.exception())
 
-    def _ended(
-        self, persist: Persist, durable: Callable[[], None], error: BaseException | None
+    def _on_write_done(
+        self, persist: Persist, on_durable: Callable[[], None], error: BaseException | None
     ) -> None:
         if self._broken:
             return
         if isinstance(error, NoSpace):
-            self._is_full(True)
-            self._later(lambda: self._start(persist, durable))
+            self._set_full(True)
+            self._schedule_retry(lambda: self._write_in_thread(persist, on_durable))
             return
         self._writing = False
         if error is not None:
-            self._break(error)
+            self._fail(error)
             return
         if not self._has_ballast and self._timer is None:
-            self._is_full(True)
-            self._later(self._look_for_space)
-        durable()
+            self._set_full(True)
+            self._schedule_retry(self._retry_ballast)
+        on_durable()
 
-    def _later(self, act: Callable[[], None]) -> None:
+    def _schedule_retry(self, callback: Callable[[], None]) -> None:
         def wake() -> None:
             self._timer = None
             if not self._broken:
-                act()
+                callback()
 
         if self._timer is not None:
             self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(RETRY_S, wake)
 
-    def _look_for_space(self) -> None:
-        looked = asyncio.get_running_loop().run_in_executor(self._worker, self._take_ballast)
-        looked.add_done_callback(self._looked)
+    def _retry_ballast(self) -> None:
+        future = asyncio.get_running_loop().run_in_executor(self._worker, self._reserve_ballast)
+        future.add_done_callback(self._on_ballast_result)
 
-    def _looked(self, looked: asyncio.Future[bool]) -> None:
-        error = looked.exception()
+    def _on_ballast_result(self, future: asyncio.Future[bool]) -> None:
+        error = future.exception()
         if self._broken:
             return
         if error is not None:
-            self._break(error)
+            self._fail(error)
             return
-        self._has_ballast = looked.result()
+        self._has_ballast = future.result()
         if self._has_ballast:
-            self._is_full(False)
+            self._set_full(False)
         elif self._timer is None:
-            self._later(self._look_for_space)
+            self._schedule_retry(self._retry_ballast)
 
-    def _is_full(self, full: bool) -> None:
+    def _set_full(self, full: bool) -> None:
         if full != self._full:
             self._full = full
             self._on_full(full)
 
-    def _break(self, error: BaseException) -> None:
+    def _fail(self, error: BaseException) -> None:
         self._broken = True
         self._on_error(StorageError(f"{self._directory.wal}: {error}"))
 
 
-def _translated(error: OSError) -> OSError | NoSpace:
-    return NoSpace(error.strerror) if error.errno in _IS_FULL else error
+def _translate_error(error: OSError) -> OSError | NoSpace:
+    return NoSpace(error.strerror) if error.errno in _DISK_FULL_ERRNOS else error

@@ -31,7 +31,7 @@ class VerifiedStorage:
         self._written = self._storage.load()
         return self._written
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         """Pass the write on; if it will replace the files, read them back first.
 
         Raises:
@@ -42,7 +42,7 @@ class VerifiedStorage:
             for difference in _differences(self._written, self._read_back()):
                 raise InvariantViolation(f"a restart would not recover {difference}")
         self._written = persist.applied_to(self._written)
-        self._storage.persist(persist, durable)
+        self._storage.persist(persist, on_durable)
 
     def _read_back(self) -> DurableState:
         try:

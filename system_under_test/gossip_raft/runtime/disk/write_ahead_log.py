@@ -25,10 +25,10 @@ from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     DamagedLog,
     Owner,
     Record,
-    Recovered,
+    RecoveredLog,
     Sealed,
     SnapshotName,
-    anew,
+    rewritten_records,
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -45,7 +45,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     encode_position,
     fill_entry,
     require,
-    unset,
+    unset_oneof_error,
 )
 
 VERSION: Final = 1
@@ -72,15 +72,15 @@ def persist_record(persist: Persist, offset: int) -> bytes:
     return frame(offset, _encode(persist))
 
 
-def log_anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> bytes:
+def encode_log(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> bytes:
     """Encode a whole new log that holds ``state``; ``snapshot`` names its snapshot file, if any."""
     data = b""
-    for record in anew(owner, state, snapshot):
+    for record in rewritten_records(owner, state, snapshot):
         data += frame(len(data), _encode(record))
     return data
 
 
-def recover(data: bytes, file: Path) -> Recovered:
+def recover(data: bytes, file: Path) -> RecoveredLog:
     """Replay the records of ``data``, the contents of ``file``.
 
     Raises:
@@ -88,12 +88,12 @@ def recover(data: bytes, file: Path) -> Recovered:
             this log. The message names ``file`` and the record's offset.
     """
     try:
-        return durable_log.recover(_records(data), len(data))
+        return durable_log.recover(_read_records(data), len(data))
     except DamagedLog as damaged:
-        raise CorruptLog(file, damaged.at, damaged.problem) from damaged
+        raise CorruptLog(file, damaged.offset, damaged.problem) from damaged
 
 
-def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
+def _read_records(data: bytes) -> Iterator[tuple[int, Record | None]]:
     """Yield (offset, record) for each valid record, up to the first damaged one.
 
     At a damaged record, yield (offset, ``None``). If a valid record follows anywhere, also yield
@@ -205,7 +205,7 @@ def _decode(record: wire.Record) -> Record:
         case "persist":
             return _decode_persist(record.persist)
         case None:
-            raise unset(record)
+            raise unset_oneof_error(record)
 
 
 def _decode_persist(persist: wire.Persist) -> Persist:

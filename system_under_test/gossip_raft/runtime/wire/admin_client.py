@@ -9,7 +9,7 @@ from typing import Final, Self
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    Administration,
+    AdminRequest,
     Body,
     GetStatus,
     Lost,
@@ -20,16 +20,16 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
-from hearsay.system_under_test.gossip_raft.runtime.clock import pause
+from hearsay.system_under_test.gossip_raft.runtime.clock import sleep_for
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 
-NAME: Final = "administrator"
-LOOK_TIMEOUT_S: Final = 0.5
-LOOK_AGAIN: Final = Nanos(50_000_000)
+ADMIN_CLIENT_ID: Final = "administrator"
+STATUS_TIMEOUT_S: Final = 0.5
+POLL_INTERVAL: Final = Nanos(50_000_000)
 
 
-class Administrator:
+class AdminClient:
     """A client for administrators.
 
     It starts with the nodes in ``addresses`` and learns of the others from their status. Use it
@@ -47,58 +47,60 @@ class Administrator:
     async def __aexit__(self, *_: object) -> None:
         await self._connections.close()
 
-    async def ask(self, request: Administration, timeout_s: float) -> Results | Unavailable | Lost:
+    async def request(
+        self, request: AdminRequest, timeout_s: float
+    ) -> Results | Unavailable | Lost:
         """Ask the leader for a change; return its answer, or ``Lost`` if none came in time.
 
         Raises:
             NotConnected: No leader was found in time; nothing was asked.
         """
-        asked = False
+        was_sent = False
         try:
             async with asyncio.timeout(timeout_s):
                 while True:
-                    leader, _ = await self.leader()
-                    asked = True
-                    answer = await self._ask(leader, request, timeout_s)
+                    leader, _ = await self.wait_for_leader()
+                    was_sent = True
+                    answer = await self._request(leader, request, timeout_s)
                     if isinstance(answer, Results | Unavailable | Lost):
                         return answer
                     assert isinstance(answer, NotLeader | None), answer
                     if answer is None:
                         return Lost(f"{leader} did not answer")
-                    asked = False
+                    was_sent = False
         except TimeoutError as error:
-            if asked:
+            if was_sent:
                 return Lost("the leader did not answer in time")
             raise NotConnected(f"no leader of {self._cluster} was found in time") from error
 
-    async def leader(self) -> tuple[NodeId, Status]:
+    async def wait_for_leader(self) -> tuple[NodeId, Status]:
         """Wait until a node leads; return it and its status."""
         while True:
             nodes = self._connections.nodes
-            looks = await asyncio.gather(
-                *(self._ask(node, GetStatus(), LOOK_TIMEOUT_S) for node in nodes)
+            answers = await asyncio.gather(
+                *(self._request(node, GetStatus(), STATUS_TIMEOUT_S) for node in nodes)
             )
-            statuses = {n: s for n, s in zip(nodes, looks, strict=True) if isinstance(s, Status)}
+            statuses = {n: s for n, s in zip(nodes, answers, strict=True) if isinstance(s, Status)}
             for status in statuses.values():
-                await self._connections.learn(status.membership.addresses)
+                await self._connections.update_addresses(status.membership.addresses)
             leading = [(s.term, n) for n, s in statuses.items() if s.role == "leader"]
             if leading:
                 _, node = max(leading)
                 return node, statuses[node]
-            await pause(LOOK_AGAIN)
+            await sleep_for(POLL_INTERVAL)
 
-    async def voter(self, node: NodeId) -> None:
+    async def wait_for_voter(self, node: NodeId) -> None:
         """Wait until the leader lists ``node`` as a voter."""
         while True:
-            _, status = await self.leader()
+            _, status = await self.wait_for_leader()
             if node in status.membership.voters:
                 return
-            await pause(LOOK_AGAIN)
+            await sleep_for(POLL_INTERVAL)
 
-    async def _ask(self, node: NodeId, body: Body, timeout_s: float) -> Body | None:
+    async def _request(self, node: NodeId, body: Body, timeout_s: float) -> Body | None:
         """Ask ``node``; return its answer, or ``None`` if none came."""
-        message = Message(NAME, node, RequestId(next(self._requests)), Term(0), (), body)
+        message = Message(ADMIN_CLIENT_ID, node, RequestId(next(self._requests)), Term(0), (), body)
         try:
-            return (await self._connections.ask(message, timeout_s)).body
+            return (await self._connections.request(message, timeout_s)).body
         except (NotConnected, NoAnswer, CodecError):
             return None

@@ -8,7 +8,7 @@ from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
-    Administration,
+    AdminRequest,
     RemoveServer,
     Status,
     TransferLeadership,
@@ -25,11 +25,11 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     encode_membership,
     encode_position,
     require,
-    unset,
+    unset_oneof_error,
 )
 
 
-def encode_administration(body: Administration) -> wire.AdministerRequest:
+def encode_admin_request(body: AdminRequest) -> wire.AdministerRequest:
     match body:
         case AddServer(node=node, address=address):
             added = wire.AddServer(node=node, address=address)
@@ -59,7 +59,7 @@ def encode_status(body: Status) -> wire.Status:
     )
 
 
-def decode_administration(message: wire.AdministerRequest) -> Administration:
+def decode_admin_request(message: wire.AdministerRequest) -> AdminRequest:
     match message.WhichOneof("request"):
         case "add":
             return AddServer(NodeId(message.add.node), message.add.address)
@@ -71,7 +71,7 @@ def decode_administration(message: wire.AdministerRequest) -> Administration:
                 NodeId(transfer.target) if transfer.HasField("target") else None
             )
         case None:
-            raise unset(message)
+            raise unset_oneof_error(message)
 
 
 def decode_status(status: wire.Status) -> Status:

@@ -52,14 +52,14 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 MicroOperation: TypeAlias = Get | Put | Append
 
 
-def require(holder: Wire, *fields: str) -> None:
-    """Raise ``CodecError`` unless every submessage named in ``fields`` is set in ``holder``."""
+def require(message: Wire, *fields: str) -> None:
+    """Raise ``CodecError`` unless every submessage named in ``fields`` is set in ``message``."""
     for field in fields:
-        if not holder.HasField(field):
-            raise CodecError(f"{holder.DESCRIPTOR.name}.{field} is missing")
+        if not message.HasField(field):
+            raise CodecError(f"{message.DESCRIPTOR.name}.{field} is missing")
 
 
-def require_few(message: Wire) -> None:
+def check_operation_limit(message: Wire) -> None:
     """Raise ``CodecError`` if a client's request has more than ``OPERATIONS_MAX`` operations."""
     match message:
         case wire.PutEntriesRequest(commands=commands):
@@ -76,8 +76,8 @@ def require_few(message: Wire) -> None:
         )
 
 
-def unset(holder: Wire) -> CodecError:
-    return CodecError(f"{holder.DESCRIPTOR.name}: no field of its oneof is set")
+def unset_oneof_error(message: Wire) -> CodecError:
+    return CodecError(f"{message.DESCRIPTOR.name}: no field of its oneof is set")
 
 
 # --- encoding --------------------------------------------------------------------
@@ -265,7 +265,7 @@ def decode_scalar(scalar: wire.Scalar) -> Scalar:
         case "text":
             return scalar.text
         case None:
-            raise unset(scalar)
+            raise unset_oneof_error(scalar)
 
 
 def decode_value(value: wire.Value) -> Value:
@@ -275,7 +275,7 @@ def decode_value(value: wire.Value) -> Value:
         case "list":
             return tuple(map(decode_scalar, value.list.items))
         case None:
-            raise unset(value)
+            raise unset_oneof_error(value)
 
 
 def decode_micro(operation: wire.MicroOperation) -> MicroOperation:
@@ -287,7 +287,7 @@ def decode_micro(operation: wire.MicroOperation) -> MicroOperation:
         case "append":
             return _decode_append(operation.append)
         case None:
-            raise unset(operation)
+            raise unset_oneof_error(operation)
 
 
 def decode_command(command: wire.Command) -> Command:
@@ -317,7 +317,7 @@ def decode_command(command: wire.Command) -> Command:
         case "increment":
             return Increment(command.increment.key, command.increment.by)
         case None:
-            raise unset(command)
+            raise unset_oneof_error(command)
 
 
 def decode_result(result: wire.Result) -> Result:
@@ -327,7 +327,7 @@ def decode_result(result: wire.Result) -> Result:
         case "refused":
             return Refused(result.refused.reason)
         case None:
-            raise unset(result)
+            raise unset_oneof_error(result)
 
 
 def decode_position(position: wire.Position) -> Position:
@@ -356,7 +356,7 @@ def decode_membership(membership: wire.Membership) -> Membership:
     return Membership(
         tuple(map(NodeId, membership.voters)),
         tuple(map(NodeId, membership.learners)),
-        tuple((NodeId(known.node), known.address) for known in membership.addresses),
+        tuple((NodeId(entry.node), entry.address) for entry in membership.addresses),
     )
 
 

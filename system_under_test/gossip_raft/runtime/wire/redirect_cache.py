@@ -13,13 +13,13 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     ReadKeys,
 )
 
-REMEMBERED_NS: Final = Nanos(50 * MS)
+REDIRECT_TTL_NS: Final = Nanos(50 * MS)
 
 
-class Redirects:
+class RedirectCache:
     """The latest answers in which nodes named another node as the leader.
 
-    1. Such an answer stands for ``REMEMBERED_NS``, and only for requests of the same kind: a
+    1. Such an answer stands for ``REDIRECT_TTL_NS``, and only for requests of the same kind: a
        follower may answer local reads. Then one request is sent to the node again.
     2. After any other answer, or none, all requests of that kind are sent to the node again. So a
        node that wrongly believes that it leads is still tested.
@@ -28,27 +28,27 @@ class Redirects:
     def __init__(self) -> None:
         self._latest: dict[tuple[str, object], tuple[int, Message]] = {}
 
-    def recall(self, request: Message, now: Nanos) -> Message | None:
+    def lookup(self, request: Message, now: Nanos) -> Message | None:
         """Return the answer that spares sending ``request``; ``None`` if it must be sent."""
-        kind = _kind(request)
-        if kind not in self._latest:
+        key = _cache_key(request)
+        if key not in self._latest:
             return None
-        until, answer = self._latest[kind]
-        if now < until:
+        expires_at_ns, answer = self._latest[key]
+        if now < expires_at_ns:
             return structs.replace(answer, target=request.source, request=request.request)
-        self._latest[kind] = now + REMEMBERED_NS, answer
+        self._latest[key] = now + REDIRECT_TTL_NS, answer
         return None
 
-    def record(self, request: Message, came: Message | str, now: Nanos) -> None:
+    def record(self, request: Message, result: Message | str, now: Nanos) -> None:
         """Note the answer to ``request``, or the reason why none came."""
-        kind = _kind(request)
-        match came:
+        key = _cache_key(request)
+        match result:
             case Message(body=NotLeader(leader=str())):
-                self._latest[kind] = now + REMEMBERED_NS, came
+                self._latest[key] = now + REDIRECT_TTL_NS, result
             case _:
-                self._latest.pop(kind, None)
+                self._latest.pop(key, None)
 
 
-def _kind(request: Message) -> tuple[str, object]:
+def _cache_key(request: Message) -> tuple[str, object]:
     body = request.body
     return request.target, body.consistency if isinstance(body, ReadKeys) else type(body)

@@ -26,12 +26,12 @@ MESSAGE_BYTES_MAX: Final = 16 * 1024 * 1024
 
 gRPC refuses larger ones (RESOURCE_EXHAUSTED, with both sizes) before it reads them.
 """
-_SIZES: Final = (
+_SIZE_OPTIONS: Final = (
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
 )
 CHANNEL_OPTIONS: Final = (
-    *_SIZES,
+    *_SIZE_OPTIONS,
     # Each link has its own connection, so that cutting a link cuts nothing else.
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_http_proxy", 0),
@@ -45,15 +45,15 @@ CHANNEL_OPTIONS: Final = (
     ("grpc.max_reconnect_backoff_ms", 500),
 )
 SERVER_OPTIONS: Final = (
-    *_SIZES,
+    *_SIZE_OPTIONS,
     # A second process on the same port must fail, not share it.
     ("grpc.so_reuseport", 0),
 )
-_UNDECIDED: Final = (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING)
+_CONNECTING_STATES: Final = (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING)
 
 log = logging.getLogger(__name__)
 
-Serve: TypeAlias = Callable[[Any], Awaitable[WireMessage | wire.AckEntriesReply]]
+RequestHandler: TypeAlias = Callable[[Any], Awaitable[WireMessage | wire.AckEntriesReply]]
 """A request handler: it gets the parsed request, and returns the reply.
 
 If it raises ``CodecError``, the call ends as INVALID_ARGUMENT; if ``NoAnswer``, as ABORTED. gRPC
@@ -113,19 +113,21 @@ class Peer:
             raise grpc.aio.AioRpcError(grpc.StatusCode.INTERNAL, details=problem) from error
         return reply
 
-    async def connected(self, timeout_s: float) -> bool:
+    async def wait_connected(self, timeout_s: float) -> bool:
         """Wait until the channel has connected or failed to; return whether it is connected."""
         state = self.channel.get_state(try_to_connect=True)
-        if state in _UNDECIDED:
+        if state in _CONNECTING_STATES:
             with suppress(TimeoutError):
                 async with asyncio.timeout(timeout_s):
-                    while state in _UNDECIDED:
+                    while state in _CONNECTING_STATES:
                         await self.channel.wait_for_state_change(state)
                         state = self.channel.get_state(try_to_connect=True)
         return state is grpc.ChannelConnectivity.READY
 
 
-async def start_server(service: str, serve: Serve, address: str) -> tuple[grpc.aio.Server, int]:
+async def start_server(
+    service: str, serve: RequestHandler, address: str
+) -> tuple[grpc.aio.Server, int]:
     """Start a gRPC server that passes calls of ``service`` to ``serve``; return (server, port).
 
     Raises:
@@ -145,7 +147,7 @@ async def start_server(service: str, serve: Serve, address: str) -> tuple[grpc.a
     return server, port
 
 
-def _handler(method: Method, serve: Serve) -> grpc.RpcMethodHandler[Any, Any]:
+def _handler(method: Method, serve: RequestHandler) -> grpc.RpcMethodHandler[Any, Any]:
     async def handle(data: bytes, context: grpc.aio.ServicerContext[Any, Any]) -> bytes:
         try:
             # gRPC's own parsing would log a traceback for a bad request.

@@ -10,8 +10,8 @@ from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
-from hearsay.checker.linearizability.explanation.minimal import Reduced, minimal_part
-from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.explanation.minimal import Reduced, shrink_history
+from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.locks import Mutex, OwnedMutex
 from hearsay.checker.models.queues import Queue
@@ -359,9 +359,9 @@ def test_evidence_that_may_not_be_minimal_says_so() -> None:
     lines = [f"{number}: write x {number} [{number}, {number + 100}]" for number in range(60)]
     lines.append("99: read x -> 77 [300, 301]")
     ops = parse_history("\n".join(lines)).ops
-    reduced = minimal_part(ops, None, CasRegister(), Budget())
+    reduced = shrink_history(ops, None, CasRegister(), Budget())
     assert reduced == Reduced((ops[-1],), is_minimal=True)
-    spent = minimal_part(ops, None, CasRegister(), Budget(deadline=lambda: True))
+    spent = shrink_history(ops, None, CasRegister(), Budget(deadline=lambda: True))
     assert spent == Reduced(tuple(ops), is_minimal=False)
 
 
@@ -555,7 +555,7 @@ def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     calls = [f"add x {n % 12}" for n in range(600)]
     lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]
     history = parse_history("\n".join([*lines, "0: contains x 5 -> false [700, 701]"]))
-    found = search_window(history.ops, SetModel(), Budget())
+    found = search_compiled(history.ops, SetModel(), Budget())
     assert isinstance(found, SearchCounterexample)
     anomaly = explain("x", history, found, SetModel(), Budget(deadline=lambda: True))
     assert all(index % 12 == 5 for index in anomaly.evidence[:-1])

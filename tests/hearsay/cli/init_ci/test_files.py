@@ -32,7 +32,7 @@ WORKFLOW = ".github/workflows/hearsay.yml"
 @pytest.fixture(autouse=True)
 def in_an_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(files, "address_of", lambda _: None)
+    monkeypatch.setattr(files, "install_url", lambda _: None)
     monkeypatch.setattr(files, "pack_wheel", lambda _: b"wheel")
 
 
@@ -152,7 +152,7 @@ def test_files_that_serve_something_else_are_kept_and_the_job_works_beside_them(
 def test_a_bundled_system_gets_its_driver_from_the_address_of_hearsay(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(files, "address_of", lambda _: "git+https://example.org/h@1")
+    monkeypatch.setattr(files, "install_url", lambda _: "git+https://example.org/h@1")
     write_nightly("postgres_failover")
     assert system_of() == "postgres_failover"
     assert (

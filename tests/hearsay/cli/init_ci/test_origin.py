@@ -10,7 +10,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from hearsay.cli.init_ci.wheel import address_of, pack_wheel
+from hearsay.cli.init_ci.wheel import install_url, pack_wheel
 
 GIT = {"vcs_info": {"vcs": "git", "commit_id": "c0", "requested_revision": "main"}}
 HASHED = {"archive_info": {"hashes": {"sha256": "ab"}}}
@@ -37,9 +37,9 @@ HASHED = {"archive_info": {"hashes": {"sha256": "ab"}}}
 def test_only_an_address_that_others_reach_is_pinned_and_without_credentials(
     tmp_path: Path, url: str, rest: dict[str, object], address: str | None
 ) -> None:
-    assert address_of(Distribution.at(tmp_path)) is None
+    assert install_url(Distribution.at(tmp_path)) is None
     (tmp_path / "direct_url.json").write_text(json.dumps({"url": url, **rest}))
-    assert address_of(Distribution.at(tmp_path)) == address
+    assert install_url(Distribution.at(tmp_path)) == address
 
 
 def test_a_wheel_has_what_links_lead_to_and_no_caches(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.cli.inspecting.log import LogSelection, show_log
-from hearsay.cli.inspecting.time_window import AROUND_FAILURE, Part, part_around
+from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.notation_parser import parse_history
@@ -46,29 +46,29 @@ def run_with(root: Path, verdict: Verdict) -> RunDirectory:
 def test_the_failure_reaches_from_the_first_operation_of_the_proof_to_the_last(
     tmp_path: Path,
 ) -> None:
-    part = part_around("failure", 10.0, run_with(tmp_path, Invalid((STALE,))), HISTORY)
-    assert part == Part(begin=-10 * MS, end=511 * MS, ops=frozenset((0, 1, 3)))
-    assert [op.index for op in HISTORY.ops if part.shows(op)] == [0, 1, 2, 3]
+    part = window_around("failure", 10.0, run_with(tmp_path, Invalid((STALE,))), HISTORY)
+    assert part == Window(begin_ns=-10 * MS, end_ns=511 * MS, ops=frozenset((0, 1, 3)))
+    assert [op.index for op in HISTORY.ops if part.includes(op)] == [0, 1, 2, 3]
 
 
 def test_a_failure_of_nodes_has_a_time_but_no_operations(tmp_path: Path) -> None:
     died = replace(STALE, evidence=(), at=700 * MS)
-    part = part_around("failure", 250.0, run_with(tmp_path, Invalid((died,))), HISTORY)
-    assert part == Part(begin=450 * MS, end=950 * MS, ops=frozenset())
+    part = window_around("failure", 250.0, run_with(tmp_path, Invalid((died,))), HISTORY)
+    assert part == Window(begin_ns=450 * MS, end_ns=950 * MS, ops=frozenset())
 
 
 def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
-    said = hearsay_here("log", run_with(tmp_path, valid()).path).stdout
-    assert said.count(" begins: ") == len(HISTORY.ops)
-    assert AROUND_FAILURE not in said
+    message = hearsay_here("log", run_with(tmp_path, valid()).path).stdout
+    assert message.count(" begins: ") == len(HISTORY.ops)
+    assert AROUND_FAILURE_HINT not in message
 
 
 def test_a_failed_run_shows_the_failing_key_and_marks_the_proof(tmp_path: Path) -> None:
-    said = hearsay_here("log", run_with(tmp_path, Invalid((STALE,))).path).stdout
-    title, *lines, note = said.splitlines()
+    message = hearsay_here("log", run_with(tmp_path, Invalid((STALE,))).path).stdout
+    title, *lines, note = message.splitlines()
     assert title == "What happened on x from 0.000 s to 0.501 s (* marks the proof):"
     assert [(line[0], line.split()[6]) for line in lines] == [("*", "0:"), ("*", "1:"), ("*", "3:")]
-    assert note == AROUND_FAILURE
+    assert note == AROUND_FAILURE_HINT
 
 
 @pytest.mark.parametrize(
@@ -84,8 +84,8 @@ def test_options_select_the_operations_of_a_failed_run(
 ) -> None:
     run = run_with(tmp_path, Invalid((STALE,)))
     show_log(str(run.path), replace(wanted, sources=("operations",)), tmp_path, as_json=False)
-    said = capsys.readouterr().out
-    assert f"\n{operations} operation" in said
+    message = capsys.readouterr().out
+    assert f"\n{operations} operation" in message
 
 
 def test_options_that_select_nothing_print_no_table(

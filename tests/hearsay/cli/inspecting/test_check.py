@@ -15,7 +15,7 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.judging.judge import judge
+from hearsay.judging.judge import run_checker
 from tests.commands import hearsay_here
 from tests.processes import python
 
@@ -266,11 +266,11 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
 ) -> None:
     budgets: list[Budget] = []
 
-    def judged(checker: Checker, history: History, budget: Budget) -> Verdict:
+    def result(checker: Checker, history: History, budget: Budget) -> Verdict:
         budgets.append(budget)
-        return judge(checker, history, budget)
+        return run_checker(checker, history, budget)
 
-    monkeypatch.setattr("hearsay.judging.judge.judge", judged)
+    monkeypatch.setattr("hearsay.judging.judge.run_checker", result)
     assert hearsay_here(command, valid, "--jobs", "4").returncode == 0
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 

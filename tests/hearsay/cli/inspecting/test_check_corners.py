@@ -19,9 +19,9 @@ def serial(*calls: str) -> str:
 def edn(*calls: tuple[str, str, str]) -> str:
     """Return the EDN of successful calls, each given as function, value and answer."""
     return "".join(
-        f"{{:process 0 :type :invoke :f :{f} :value {asked}}}\n"
+        f"{{:process 0 :type :invoke :f :{f} :value {requested}}}\n"
         f"{{:process 0 :type :ok :f :{f} :value {output}}}\n"
-        for f, asked, output in calls
+        for f, requested, output in calls
     )
 
 

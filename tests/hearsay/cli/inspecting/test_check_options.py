@@ -10,7 +10,7 @@ from typer.main import get_command
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.main import app
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from tests.hearsay.stored import store_run
 
@@ -54,7 +54,7 @@ def test_a_weaker_model_excuses_the_answers_of_a_run_but_not_its_nodes(
     tmp_path: Path, bug: str, faults: tuple[str, ...], code: ExitCode
 ) -> None:
     given = {"workload": "register", "nodes": 3, "bug": bug, "faults": faults, "time_s": 8.0}
-    run = store_run(tmp_path, simulate(draw_plan(0, given)))
+    run = store_run(tmp_path, simulate(sample_plan(0, given)))
     assert check(str(run.path)) == ExitCode.INVALID
     stored = run.verdict.read_bytes()
     weaker = ("--consistency-model", "bounded-staleness", "--staleness-max", "60")

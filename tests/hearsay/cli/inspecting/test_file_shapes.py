@@ -161,8 +161,8 @@ Exchange = tuple[Json, Json]
 
 def txn(action: Json, output: Json, *, expected: int | None = None, deleted: int = 0) -> Exchange:
     conditions = None if expected is None else [{"Key": "a", "ExpectedRevision": expected}]
-    asked = {"Type": "txn", "Txn": {"Conditions": conditions, "OperationsOnSuccess": [action]}}
-    return asked, output if "Error" in output else {
+    requested = {"Type": "txn", "Txn": {"Conditions": conditions, "OperationsOnSuccess": [action]}}
+    return requested, output if "Error" in output else {
         "Txn": {"Results": [{"Deleted": deleted}]},
         **output,
     }
@@ -177,9 +177,9 @@ def delete(key: str, deleted: int) -> Exchange:
     return txn({"Type": "delete-operation", "Delete": {"Key": key}}, {}, deleted=deleted)
 
 
-def get(seen: dict[str, str], **asked: object) -> Exchange:
+def get(seen: dict[str, str], **requested: object) -> Exchange:
     pairs = [{"Key": key, "Value": {"Value": value}} for key, value in seen.items()]
-    return {"Type": "range", "Range": {"Start": "a", **asked}}, {"Range": {"KVs": pairs}}
+    return {"Type": "range", "Range": {"Start": "a", **requested}}, {"Range": {"KVs": pairs}}
 
 
 REVOKE: Exchange = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"LeaseRevoke": {}}
@@ -187,13 +187,17 @@ REVOKE: Exchange = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"Lea
 
 def report(folder: Path, exchanges: list[Exchange]) -> CompletedProcess[str]:
     """Check a report in which two clients take turns; a first put and get precede ``exchanges``."""
-    for at, (asked, output) in enumerate([put("a", "1", Revision=2), get({"a": "1"}), *exchanges]):
+    for at, (requested, output) in enumerate(
+        [put("a", "1", Revision=2), get({"a": "1"}), *exchanges]
+    ):
         path = folder / f"client-{at % 2}" / "operations.json"
         path.parent.mkdir(exist_ok=True)
         times = {"Call": 10 * at, "Return": 10 * at + 5}
         with path.open("a") as stream:
             json.dump(
-                {"ClientId": at % 2, "Input": asked, "Output": output, **times}, stream, indent=2
+                {"ClientId": at % 2, "Input": requested, "Output": output, **times},
+                stream,
+                indent=2,
             )
     return hearsay_here("check", folder, "--model", "key-value-store")
 

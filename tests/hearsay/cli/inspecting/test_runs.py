@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.cli.inspecting.runs import moment
+from hearsay.cli.inspecting.runs import parse_time_bound
 from hearsay.runs.index import FILE_NAME
 from hearsay.runs.options import RunOptions
 from tests.checker.verdicts import valid
@@ -68,24 +68,24 @@ def test_runs_show_system_and_workload_in_80_columns(
     ],
 )
 def test_a_filter_that_matches_nothing_is_named(store: Path, options: str, named: str) -> None:
-    said = f"No run matches {named} (out of 3 runs).\n"
-    assert hearsay_here("runs", "--store", store, *options.split()).stdout == said
+    message = f"No run matches {named} (out of 3 runs).\n"
+    assert hearsay_here("runs", "--store", store, *options.split()).stdout == message
     done = hearsay_here("runs", "--store", store, "--json", *options.split())
-    assert (done.returncode, done.stdout, done.stderr) == (0, "[]\n", said)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "[]\n", message)
 
 
 def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
-    said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
-    assert "Deleted 1 run" in said
-    assert "Kept 1 invalid run. To delete such runs, add --keep 0 --verdict invalid." in said
-    assert "inconclusive" not in said
-    assert "Kept 1 run without a verdict. Such runs may still be running" in said
+    message = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    assert "Deleted 1 run" in message
+    assert "Kept 1 invalid run. To delete such runs, add --keep 0 --verdict invalid." in message
+    assert "inconclusive" not in message
+    assert "Kept 1 run without a verdict. Such runs may still be running" in message
 
 
 def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:
     (store / FILE_NAME).mkdir()
-    said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
-    assert "; 2 runs (" in said
+    message = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    assert "; 2 runs (" in message
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_a_port_that_is_taken_exits_4(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("text", ["2026", "2026-11", "2026-11-28", "2026-11-28T10:15", "7d", "12h"])
 def test_a_moment_can_be_as_rough_as_one_likes(text: str) -> None:
-    assert moment("--since", text) <= "9999"
+    assert parse_time_bound("--since", text) <= "9999"
 
 
 @pytest.mark.parametrize(
@@ -125,13 +125,13 @@ def test_a_moment_can_be_as_rough_as_one_likes(text: str) -> None:
 )
 def test_malformed_moment_is_refused(text: str) -> None:
     with pytest.raises(BadInput, match="--since"):
-        moment("--since", text)
+        parse_time_bound("--since", text)
 
 
 def test_a_search_says_when_the_store_is_large(
     store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.cli.inspecting.runs.LARGE", 1)
+    monkeypatch.setattr("hearsay.cli.inspecting.runs.LARGE_STORE_BYTES", 1)
     options = ("--seeds", "0", "--time", "0.1", "--nodes", "1", "--faults", "none", "--jobs", "1")
-    said = hearsay_here("simulate", *options, "--workload", "register", "--store", store).stdout
-    assert "'hearsay runs --prune' deletes old ones." in said
+    message = hearsay_here("simulate", *options, "--workload", "register", "--store", store).stdout
+    assert "'hearsay runs --prune' deletes old ones." in message

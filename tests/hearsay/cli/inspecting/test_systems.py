@@ -7,7 +7,13 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.cli.inspecting.systems import about, copy_system, file_of, show_systems, write_start
+from hearsay.cli.inspecting.systems import (
+    copy_system,
+    file_of,
+    read_system_info,
+    show_systems,
+    write_starter,
+)
 from hearsay.planning.system_file import load_system
 from hearsay.runs.system_table import SYSTEMS
 
@@ -18,7 +24,9 @@ def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture
     assert [line.partition(" ")[0] for line in lines] == list(SYSTEMS)
     assert "reads=linearizable|serializable" in lines[0]
     assert "gossip-raft" in lines[-1]
-    assert all(about(name).summary in line for name, line in zip(SYSTEMS, lines, strict=True))
+    assert all(
+        read_system_info(name).summary in line for name, line in zip(SYSTEMS, lines, strict=True)
+    )
 
 
 def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> None:
@@ -58,5 +66,5 @@ def test_a_mistyped_name_is_answered_with_the_one_that_was_meant() -> None:
 
 def test_the_start_of_a_system_can_be_loaded(tmp_path: Path) -> None:
     start = tmp_path / "started_system.py"
-    write_start(start)
+    write_starter(start)
     assert type(load_system(str(start))).__name__ == "MySystem"

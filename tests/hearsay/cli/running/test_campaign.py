@@ -15,9 +15,9 @@ from xml.etree import ElementTree as ET
 import pytest
 from rich.console import Console
 
-from hearsay.campaign.records import Findings, Ran
+from hearsay.campaign.records import CampaignResults, TaskResult
 from hearsay.cli.running.campaign import CampaignOptions
-from hearsay.cli.running.campaign_output import Screen
+from hearsay.cli.running.campaign_output import CampaignProgress
 from hearsay.cli.terminal import Terminal
 from hearsay.runs.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here
@@ -115,12 +115,12 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
     process = started(*arguments)
-    said = after_runs(3, process, tmp_path, lambda: process.send_signal(sent))
+    message = after_runs(3, process, tmp_path, lambda: process.send_signal(sent))
     if sent is signal.SIGKILL:
         assert process.returncode == -signal.SIGKILL
     else:
-        assert process.returncode in {1, 3}, said
-        assert "Interrupted" in said
+        assert process.returncode in {1, 3}, message
+        assert "Interrupted" in message
         assert result(tmp_path)["ending"] == "interrupted"
     done = hearsay(*arguments, "--resume")
     assert done.returncode == 1, done
@@ -143,8 +143,8 @@ def test_campaigns_at_the_same_time_do_not_disturb_each_other(tmp_path: Path) ->
     file = written(tmp_path, 'keep = "all"\n' + SIMULATED.replace("0..2", "0"))
     arguments = ("campaign", file, "--jobs", "1", "--store", tmp_path / "runs")
     with started(*arguments) as one, started(*arguments) as other:
-        said = [process.communicate()[0] for process in (one, other)]
-    assert one.returncode == other.returncode in {0, 1}, said
+        message = [process.communicate()[0] for process in (one, other)]
+    assert one.returncode == other.returncode in {0, 1}, message
     folders = list((tmp_path / "runs" / "campaigns" / "small").iterdir())
     assert len(folders) == 2
     kept: set[str] = set()
@@ -225,8 +225,8 @@ def test_ci_is_told_why_a_campaign_could_not_run(tmp_path: Path) -> None:
     done = hearsay_here("campaign", file, *outputs)
     assert done.returncode == 2, done
     assert step.read_text().startswith("earlier\n## ")
-    for said in (done.stderr, step.read_text(), cases.read_text()):
-        assert "known.toml:3: known[1].reason: is empty" in said
+    for message in (done.stderr, step.read_text(), cases.read_text()):
+        assert "known.toml:3: known[1].reason: is empty" in message
     assert not (tmp_path / "runs").exists()
 
 
@@ -279,23 +279,23 @@ def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> Non
 def test_progress_is_a_line_a_minute_even_if_no_run_ends(
     limit: int | None, lines: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    conductor = Mock(seconds=0, tasks=(), findings=Findings())
-    conductor.spec.budget.seconds = limit
-    screen = Screen(Terminal())
-    screen.show(conductor, "small/1", None)
-    screen.began("running", 9)
-    screen.saw(Mock(Ran, verdict="valid", has_failed=False))
-    for conductor.seconds in (1, 59, 61, 62, 119, 120):
+    coordinator = Mock(seconds=0, tasks=(), findings=CampaignResults())
+    coordinator.spec.budget.seconds = limit
+    screen = CampaignProgress(Terminal())
+    screen.attach(coordinator, "small/1", None)
+    screen.on_phase("running", 9)
+    screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
+    for coordinator.seconds in (1, 59, 61, 62, 119, 120):
         screen.refresh()
     assert capsys.readouterr().out.splitlines()[1:] == lines
 
 
 def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
-    conductor = Mock(seconds=90, tasks=(), findings=Findings())
-    conductor.spec.budget.seconds = 180
+    coordinator = Mock(seconds=90, tasks=(), findings=CampaignResults())
+    coordinator.spec.budget.seconds = 180
     console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
-    with Screen(console) as screen:
-        screen.show(conductor, "small/1", None)
+    with CampaignProgress(console) as screen:
+        screen.attach(coordinator, "small/1", None)
         screen.refresh()
     assert "0:01:30 of 0:03:00" in shown.getvalue()
     assert max(map(len, re.findall("━+", shown.getvalue()))) == 20, "half of the bar"

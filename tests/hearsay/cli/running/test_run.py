@@ -46,9 +46,9 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
     assert code is ExitCode.INCONCLUSIVE
     assert len(made) == 2
     assert opened == ([made[-1].resolve().as_uri()] if open_report else [])
-    said = capfd.readouterr().out
-    assert "a remark" not in said
-    assert ("No browser was found" in said) is open_report
+    message = capfd.readouterr().out
+    assert "a remark" not in message
+    assert ("No browser was found" in message) is open_report
 
 
 @pytest.mark.parametrize(
@@ -81,8 +81,8 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
         library.make_run(RunStore(tmp_path), resolve(options), command.TerminalWatcher(Terminal()))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
-    said = f"not judged; to judge it: hearsay check {node.parents[1]}"
-    assert (said in capsys.readouterr().out) == is_killed
+    message = f"not judged; to judge it: hearsay check {node.parents[1]}"
+    assert (message in capsys.readouterr().out) == is_killed
 
 
 def test_an_interrupted_run_interrupts_the_program_that_made_it(
@@ -105,7 +105,7 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
 def test_as_json_only_the_result_goes_to_standard_output(tmp_path: Path) -> None:
     options = ("--faults", "none", "--time", "1", "--seed", "7", "--nodes", "1", "--rate", "200")
     done = hearsay_here("run", *options, "--json", "--store", tmp_path)
-    said = json.loads(done.stdout)
-    assert (said["seed"], said["verdict"]) == (7, "valid"), done
-    assert said["operations"]["ok"] > 0
+    message = json.loads(done.stdout)
+    assert (message["seed"], message["verdict"]) == (7, "valid"), done
+    assert message["operations"]["ok"] > 0
     assert "Valid: " in done.stderr

@@ -10,10 +10,10 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.lab.cli.continuations import try_futures
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.cli.continuations import run_continuations
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
@@ -25,7 +25,7 @@ BAD_SEED = 4
 def stored(store: Path) -> RunDirectory:
     """Store a simulated run that passes, although its nodes have the bug ``minority-commit``."""
     given = {"workload": "register", "nodes": 3, "faults": ("partition", "kill"), "time_s": 5.0}
-    plan = draw_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
+    plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
     return store_run(store, simulate(plan))
 
 
@@ -58,11 +58,11 @@ def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
         (None, "0", "--then: needs --until"),
     ):
         with pytest.raises(BadInput, match=problem):
-            try_futures(run, tmp_path, (), until=until, then=then, jobs=1)
+            run_continuations(run, tmp_path, (), until=until, then=then, jobs=1)
 
 
 def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
-    options = draw_plan(1, {"time_s": 5.0}).options
-    run = RunStore(tmp_path).create(record_of(options, "hearsay run --seed 1", (), 17))
+    options = sample_plan(1, {"time_s": 5.0}).options
+    run = RunStore(tmp_path).create(new_record(options, "hearsay run --seed 1", (), 17))
     with pytest.raises(BadInput, match=f"hearsay replay {run.path} --simulated"):
-        try_futures(run, tmp_path, (), until="1", then=None, jobs=1)
+        run_continuations(run, tmp_path, (), until="1", then=None, jobs=1)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
@@ -20,7 +20,7 @@ PLAIN = {"workload": "register", "nodes": 3, "faults": (), "time_s": 5.0, "reads
 
 
 def stored(store: Path, bug: str | None) -> RunDirectory:
-    return store_run(store, simulate(draw_plan(1, {**PLAIN, "bug": bug})))
+    return store_run(store, simulate(sample_plan(1, {**PLAIN, "bug": bug})))
 
 
 @pytest.mark.deep
@@ -49,8 +49,8 @@ def test_a_valid_run_is_nothing_to_shrink(tmp_path: Path) -> None:
 
 
 def test_a_live_run_must_be_judged_before_it_is_shrunk(tmp_path: Path) -> None:
-    plan = draw_plan(1, PLAIN)
-    run = RunStore(tmp_path).create(record_of(plan.options, "hearsay run --seed 1", (), 17))
+    plan = sample_plan(1, PLAIN)
+    run = RunStore(tmp_path).create(new_record(plan.options, "hearsay run --seed 1", (), 17))
     done = hearsay_here("shrink", "latest", "--store", tmp_path)
     assert done.returncode == 2, done
     assert f"not judged yet; to judge it: hearsay check {run.path}" in done.stderr

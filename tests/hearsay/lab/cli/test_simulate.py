@@ -47,13 +47,13 @@ def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
         assert " invalid: simulated " in first, "a seed that fails is told of at once"
         process.send_signal(signal.SIGINT)
         process.send_signal(signal.SIGINT)
-        said = process.stdout.read()
+        message = process.stdout.read()
         assert process.wait(TIMEOUT_S) == ExitCode.INVALID
     finally:
         process.kill()
         process.communicate()
-    assert re.search(r"\d simulated in .* invalid", said)
-    assert "Interrupted with " in said
+    assert re.search(r"\d simulated in .* invalid", message)
+    assert "Interrupted with " in message
 
 
 @pytest.mark.deep
@@ -81,7 +81,7 @@ def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) ->
     assert f"page    {page}" in done.stdout
     run = RunStore(tmp_path).find("latest-failed")
     assert run.read_record().command.endswith(" --explore pct")
-    assert read_plan(run).world.network.priorities is not None
+    assert read_plan(run).simulation.network.priorities is not None
 
 
 @pytest.mark.parametrize(

@@ -14,12 +14,12 @@ from hearsay.histories.cluster.log_lines import message_of
 from hearsay.lab.cluster.system import system
 from hearsay.protos.generated.gossip_raft_pb2 import StatusRequest
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer
-from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonLines
+from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonFormatter
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
 
 
 def has_alarm(caplog: pytest.LogCaptureFixture) -> bool:
-    lines = map(JsonLines().format, caplog.records)
+    lines = map(JsonFormatter().format, caplog.records)
     return any(re.search(pattern, line) for line in lines for pattern in system.logs.alarms)
 
 
@@ -61,4 +61,4 @@ def test_a_logged_exception_is_an_alarm_unless_its_server_was_stopping(
 ) -> None:
     logging.getLogger(logger).error(message, exc_info=error)
     assert has_alarm(caplog) == is_alarm
-    assert ("KeyError" in message_of(JsonLines().format(caplog.records[-1]))) == is_alarm
+    assert ("KeyError" in message_of(JsonFormatter().format(caplog.records[-1]))) == is_alarm

@@ -67,7 +67,7 @@ class Asked:
     async def impose(self, condition: Condition, link: Link = THERE) -> None:
         """Impose ``condition`` on ``link``, then wait until our gRPC client is connected."""
         await self.layer.impose([link], condition)
-        assert await self._peer.connected(timeout_s=30)
+        assert await self._peer.wait_connected(timeout_s=30)
 
 
 @asynccontextmanager
@@ -101,7 +101,9 @@ async def test_dropped_requests_are_not_heard_and_others_are(how: str) -> None:
         assert await ask("lost", SHORT_S) == "DEADLINE_EXCEEDED"
         assert await other("heard") == "heard"
         assert [heard.partition(" ")[2] for heard in server.heard] == ["heard"]
-        assert "dropped 1 request on 1 link" in (await server.layer.lift([THERE], dropped)).words
+        assert (
+            "dropped 1 request on 1 link" in (await server.layer.lift([THERE], dropped)).description
+        )
         assert await ask("again") == "again"
 
 

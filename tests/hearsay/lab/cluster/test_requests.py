@@ -39,9 +39,9 @@ from hearsay.lab.cluster.requests import (
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallRefused,
     CallTimedOut,
-    Ending,
     Execute,
     Request,
 )
@@ -98,7 +98,7 @@ REQUESTS: list[tuple[Call, Request]] = [
     (POLL, ReadKeys(("x", "y"), Consistency.LINEARIZABLE)),
 ]
 
-OUTCOMES: list[tuple[Call, Ending, Outcome]] = [
+OUTCOMES: list[tuple[Call, CallOutcome, Outcome]] = [
     (READ, values(7), Ok(7)),
     (READ, values(None), Ok(None)),
     (WRITE, results(Executed()), Ok()),
@@ -133,7 +133,7 @@ OUTCOMES: list[tuple[Call, Ending, Outcome]] = [
     *((call, CallTimedOut("silence"), Indeterminate("silence")) for call in (READ, WRITE, CAS)),
 ]
 
-MALFORMED: list[tuple[Call, Ending]] = [
+MALFORMED: list[tuple[Call, CallOutcome]] = [
     (READ, values()),
     (READ, values(1, 2)),
     (WRITE, values(1)),
@@ -165,7 +165,7 @@ def test_mixed_reads_are_made_twice_but_writes_once() -> None:
 
 
 @pytest.mark.parametrize(("call", "ending", "outcome"), OUTCOMES)
-def test_each_ending_has_its_outcome(call: Call, ending: Ending, outcome: Outcome) -> None:
+def test_each_ending_has_its_outcome(call: Call, ending: CallOutcome, outcome: Outcome) -> None:
     assert outcome_of(call, ending) == outcome
 
 
@@ -183,7 +183,7 @@ def test_the_store_lets_one_put_win_each_version() -> None:
 
 
 @pytest.mark.parametrize(("call", "ending"), MALFORMED)
-def test_a_malformed_answer_is_indeterminate(call: Call, ending: Ending) -> None:
+def test_a_malformed_answer_is_indeterminate(call: Call, ending: CallOutcome) -> None:
     assert isinstance(outcome_of(call, ending), Indeterminate)
 
 

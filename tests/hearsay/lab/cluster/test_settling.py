@@ -11,9 +11,9 @@ from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.cluster.event import Settled, Wait
-from hearsay.lab.cluster.settling import disagreement, waits
-from hearsay.lab.exploration.explorers import plan_of
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.cluster.settling import pending_waits, unsettled_reason
+from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated import run
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
@@ -69,7 +69,7 @@ def follower(node: NodeId, last: Position, source: NodeId | None) -> Status:
 def test_a_cluster_at_rest_waits_for_nothing() -> None:
     last = at(2, 5)
     at_rest = {node: status(node, "follower", last, leader=A) for node in (B, C)}
-    assert waits(NODES, {A: status(A, "leader", last, leader=A), **at_rest}) == ()
+    assert pending_waits(NODES, {A: status(A, "leader", last, leader=A), **at_rest}) == ()
 
 
 def test_a_node_that_lost_its_disk_must_vote_again_unless_a_member_is_gone() -> None:
@@ -78,9 +78,9 @@ def test_a_node_that_lost_its_disk_must_vote_again_unless_a_member_is_gone() -> 
         B: status(B, "follower", at(2, 5), leader=A, recovering=True),
         C: status(C, "follower", at(2, 5), leader=A),
     }
-    assert disagreement(NODES, statuses) is not None
-    assert [(wait.node, wait.awaits) for wait in waits(NODES, statuses)] == [(B, (A, C))]
-    assert disagreement((A, B), statuses) is None
+    assert unsettled_reason(NODES, statuses) is not None
+    assert [(wait.node, wait.awaits) for wait in pending_waits(NODES, statuses)] == [(B, (A, C))]
+    assert unsettled_reason((A, B), statuses) is None
 
 
 def test_nodes_that_pull_from_each_other_are_a_circle() -> None:
@@ -89,7 +89,7 @@ def test_nodes_that_pull_from_each_other_are_a_circle() -> None:
         B: follower(B, at(2, 5), C),
         C: follower(C, at(2, 5), B),
     }
-    assert waits(NODES, statuses) == (
+    assert pending_waits(NODES, statuses) == (
         Wait(B, (C,), f"{BEHIND}; nodes pull in a circle: b <- c <- b"),
         Wait(C, (B,), f"{BEHIND}; nodes pull in a circle: c <- b <- c"),
     )
@@ -101,10 +101,10 @@ def test_lagging_node_names_its_source_and_what_that_has() -> None:
         B: follower(B, at(2, 5), C),
         C: status(C, "follower", at(2, 9), leader=A, source=A),
     }
-    said = f"{BEHIND}; it pulls from c, which has entries up to 9 of term 2"
-    assert waits(NODES, statuses) == (Wait(B, (C,), said),)
+    message = f"{BEHIND}; it pulls from c, which has entries up to 9 of term 2"
+    assert pending_waits(NODES, statuses) == (Wait(B, (C,), message),)
     without = {**statuses, B: follower(B, at(2, 5), None)}
-    (wait,) = waits(NODES, without)
+    (wait,) = pending_waits(NODES, without)
     assert wait == Wait(B, (A,), f"{BEHIND}; it pulls from no node")
 
 
@@ -116,7 +116,7 @@ def test_a_leader_that_cannot_commit_names_whose_positions_it_waits_for() -> Non
         B: follower(B, last, A),
         C: follower(C, last, A),
     }
-    wait = waits(NODES, {A: leading, **others})[0]
+    wait = pending_waits(NODES, {A: leading, **others})[0]
     assert (wait.node, wait.awaits) == (A, (B, C))
     assert "b has reported last entry 9 of term 2 while in term 1" in wait.reason
     assert "c has reported last entry 4 of term 1 while in term 2" in wait.reason
@@ -127,7 +127,7 @@ def test_without_a_leader_each_says_who_would_refuse_it_and_why() -> None:
         A: status(A, "candidate", at(1, 4)),
         B: status(B, "follower", at(1, 6)),
     }
-    dead, of_a, of_b = waits(NODES, statuses)
+    dead, of_a, of_b = pending_waits(NODES, statuses)
     assert dead == Wait(C, (), "it does not answer")
     assert of_a.awaits == (B, C)
     assert of_a.reason == (
@@ -141,14 +141,16 @@ def test_without_a_leader_each_says_who_would_refuse_it_and_why() -> None:
 
 def test_a_refusal_is_not_blamed_while_the_other_voters_are_a_majority() -> None:
     statuses = {node: status(node, "pre_candidate", at(1, 4)) for node in (A, B)}
-    of_a, *_ = waits(NODES, statuses | {C: status(C, "follower", at(0, 0), recovering=True)})
+    of_a, *_ = pending_waits(
+        NODES, statuses | {C: status(C, "follower", at(0, 0), recovering=True)}
+    )
     assert of_a.awaits == (B,)
     assert "its own vote plus b would elect it; c has lost its disk" in of_a.reason
 
 
 def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None:
     statuses = {node: status(node, "follower", at(1, 4), leader=A) for node in (B, C)}
-    stuck = waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
+    stuck = pending_waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
     assert stuck[0].reason.endswith("votes; each of b, c believes that a leads term 2")
     ending = Settled(time=Nanos(1), settled=False, detail="", waits=stuck)
     verdict = check_liveness([ending], {})
@@ -160,13 +162,13 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
     two = Membership((A, B), (C,))
     leading = status(A, "leader", at(2, 9), leader=A, membership=two)
     settled = {node: status(node, "follower", at(2, 9), leader=A) for node in (B, C)}
-    assert waits(NODES, {A: leading, **settled}) == (
+    assert pending_waits(NODES, {A: leading, **settled}) == (
         Wait(A, (C,), "c is a learner, which has to catch up"),
     )
     alone = status(A, "follower", at(2, 9), membership=Membership((B, C)))
     lost = status(B, "follower", at(0, 0), recovering=True)
     gone = status(C, "follower", at(0, 0), recovering=True)
-    reasons = [wait.reason for wait in waits(NODES, {A: alone, B: lost, C: gone})]
+    reasons = [wait.reason for wait in pending_waits(NODES, {A: alone, B: lost, C: gone})]
     assert reasons[0].startswith("it is not a voter")
     assert reasons[1].startswith("it has lost its disk")
 
@@ -188,9 +190,9 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
     # These clusters never settle, so a shorter wait saves time.
     monkeypatch.setattr(run, "SETTLE_MAX", Nanos(20 * SECOND))
     for seed in range(40):
-        plan = plan_of(seed, CATALOGUE[bug], guided=seed % 2 == 0)
+        plan = plan_for_mutant(seed, CATALOGUE[bug], guided=seed % 2 == 0)
         if "lost its disk" in said:
-            plan = draw_plan(seed, {"bug": bug, "nodes": 3, "faults": ("damage:wipe",)})
+            plan = sample_plan(seed, {"bug": bug, "nodes": 3, "faults": ("damage:wipe",)})
         simulated = simulate(plan)
         verdict = check_liveness(simulated.events, simulated.traces)
         if isinstance(verdict, Invalid):
@@ -211,24 +213,24 @@ def test_a_cluster_that_does_not_agree_says_who_lacks_what() -> None:
     last = at(2, 5)
     leading = {A: status(A, "leader", last, leader=A), C: status(C, "follower", last, leader=A)}
 
-    def said(b: Status) -> str | None:
-        return disagreement(NODES, {**leading, B: b})
+    def message(b: Status) -> str | None:
+        return unsettled_reason(NODES, {**leading, B: b})
 
-    assert said(status(B, "follower", last, leader=A)) is None
-    assert said(status(B, "follower", at(1, 4), leader=A)) == (
+    assert message(status(B, "follower", last, leader=A)) is None
+    assert message(status(B, "follower", at(1, 4), leader=A)) == (
         "the log of b ends with entry 4 of term 1,"
         " but the log of the leader a with entry 5 of term 2"
     )
-    assert said(follower(B, last, A)) == (
+    assert message(follower(B, last, A)) == (
         "b does not know that entry 5 of term 2, the last one, is committed"
     )
     slow = structs.replace(status(B, "follower", last, leader=A), applied=LogIndex(3))
-    assert said(slow) == "b has applied only 3 of 5 entries"
+    assert message(slow) == "b has applied only 3 of 5 entries"
 
 
 def test_a_cluster_without_a_leader_names_the_one_that_some_still_obey() -> None:
     last = at(2, 5)
     lost = {node: status(node, "follower", last) for node in NODES}
-    assert disagreement(NODES, lost) == "no node leads"
+    assert unsettled_reason(NODES, lost) == "no node leads"
     obeying = {node: status(node, "follower", last, leader=A) for node in (B, C)}
-    assert disagreement(NODES, lost | obeying) == "no node leads, but b, c believe that a leads"
+    assert unsettled_reason(NODES, lost | obeying) == "no node leads, but b, c believe that a leads"

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from hearsay import Node, Ok, Write
-from hearsay.lab.cluster.admin import Control
+from hearsay.lab.cluster.admin import ClusterAdmin
 from hearsay.lab.cluster.system import system
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.types import Membership
@@ -64,10 +64,10 @@ async def test_a_wiped_node_cannot_vouch_for_its_membership(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     statuses = {A: status(A, "follower", at(0, 0), term=0, recovering=True)}
-    control = Control({}, "test")
+    control = ClusterAdmin({}, "test")
     monkeypatch.setattr(control, "statuses", AsyncMock(return_value=statuses))
-    assert await control.outsiders([A]) is None
+    assert await control.non_members([A]) is None
     statuses[B] = status(B, "leader", at(2, 5), membership=Membership((B,)))
-    assert await control.outsiders([A]) == (A,)
+    assert await control.non_members([A]) == (A,)
     statuses[B] = status(B, "leader", at(2, 6), membership=Membership((A, B)))
-    assert await control.outsiders([A]) == ()
+    assert await control.non_members([A]) == ()

@@ -9,7 +9,7 @@ import pytest
 from hearsay.base.names import NodeId
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.lab.cluster.tuning import VALUES
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -47,4 +47,4 @@ def test_simulated_runs_vary_the_same_fields(tmp_path: Path) -> None:
         for field in NodeConfig.__slots__
         if getattr(config, field) != getattr(usual, field)
     }
-    assert live <= {field for seed in range(40) for field in draw_plan(seed, {}).world.node}
+    assert live <= {field for seed in range(40) for field in sample_plan(seed, {}).simulation.node}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay import JudgedRun, Ok, Read, Write
+from hearsay import Ok, Read, RunResult, Write
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     load_configuration,
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.live, pytest.mark.deep]
 KILL = '[[fault]]\nat = 1\nlasts = 5\nkind = "kill"\ntarget = "follower"\n'
 
 
-def run(tmp_path: Path, **options: Any) -> JudgedRun:
+def run(tmp_path: Path, **options: Any) -> RunResult:
     (schedule := tmp_path / "kill.toml").write_text(KILL)
     done = hearsay.run(schedule=str(schedule), time=9, seed=1, store=tmp_path, **options)
     assert done, done

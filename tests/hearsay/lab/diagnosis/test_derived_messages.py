@@ -12,13 +12,13 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     RoleChanged,
     SourceChosen,
-    VoteTold,
+    VoteSent,
 )
 from hearsay.histories.history import History
 from hearsay.judging import messages
-from hearsay.judging.messages import CLIENTS, Arrow, nearest
+from hearsay.judging.messages import CLIENTS, Arrow, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.messages import derive_messages, derived_messages
+from hearsay.lab.diagnosis.messages import infer_arrows, infer_messages
 from tests.ops import op_of
 
 
@@ -33,14 +33,14 @@ def traces() -> dict[str, Sequence[NodeEvent]]:
     return {
         "n0": [
             RoleChanged(at=10, role="candidate", term=1),
-            VoteTold(at=11, term=1, candidate="n0"),
+            VoteSent(at=11, term=1, candidate="n0"),
             RoleChanged(at=30, role="leader", term=1),
             Appended(at=110, index=1, term=1, digest=7),
             Committed(at=150, index=1, term=1, leader_term=1),
             Answered(at=160, index=1, term=1, client="p3", sequence=1),
         ],
         "n1": [
-            VoteTold(at=20, term=1, candidate="n0"),
+            VoteSent(at=20, term=1, candidate="n0"),
             SourceChosen(at=40, source="n0"),
             Appended(at=130, index=1, term=1, digest=7),
             Committed(at=170, index=1, term=1, leader_term=None),
@@ -53,7 +53,7 @@ def arrows_of(kind: str, arrows: Sequence[Arrow]) -> list[tuple[str, str, int, i
 
 
 def test_votes_entries_commit_points_and_answers_are_told() -> None:
-    arrows = list(derive_messages(traces(), history(), {("p3", 1): 0}, {}))
+    arrows = list(infer_arrows(traces(), history(), {("p3", 1): 0}, {}))
     assert arrows_of("vote", arrows) == [("n0", "n1", 10, 20), ("n1", "n0", 20, 30)]
     assert arrows_of("entries", arrows) == [("n0", "n1", 110, 130)]
     assert arrows_of("commit", arrows) == [("n0", "n1", 150, 170)]
@@ -61,7 +61,7 @@ def test_votes_entries_commit_points_and_answers_are_told() -> None:
 
 
 def test_an_answer_that_the_client_never_got_does_not_arrive() -> None:
-    arrows = list(derive_messages(traces(), history(answered=False), {("p3", 1): 0}, {}))
+    arrows = list(infer_arrows(traces(), history(answered=False), {("p3", 1): 0}, {}))
     assert arrows_of("client", arrows)[1] == ("n0", CLIENTS, 160, None)
 
 
@@ -73,7 +73,7 @@ def test_client_log_is_shown_with_what_the_node_recorded() -> None:
             Attempt(client="p3", node="n2", departed=191, answer="cannot be reached"),
         ]
     }
-    arrows = list(derive_messages(traces(), history(), {("p3", 1): 0}, attempts))
+    arrows = list(infer_arrows(traces(), history(), {("p3", 1): 0}, attempts))
     assert arrows_of("client", arrows) == [
         (CLIENTS, "n1", 100, 102),
         ("n1", CLIENTS, 102, 104),
@@ -86,7 +86,7 @@ def test_client_log_is_shown_with_what_the_node_recorded() -> None:
 def test_a_vote_for_who_never_led_is_not_known_to_have_arrived() -> None:
     events = traces()
     lost = {"n0": events["n0"][:2], "n1": events["n1"][:1]}
-    assert arrows_of("vote", list(derive_messages(lost, history(), {}, {}))) == [
+    assert arrows_of("vote", list(infer_arrows(lost, history(), {}, {}))) == [
         ("n0", "n1", 10, 20),
         ("n1", "n0", 20, None),
     ]
@@ -95,7 +95,7 @@ def test_a_vote_for_who_never_led_is_not_known_to_have_arrived() -> None:
 def test_without_a_source_nobody_is_said_to_have_sent_an_entry() -> None:
     events = traces()
     events["n1"] = [event for event in events["n1"] if not isinstance(event, SourceChosen)]
-    assert arrows_of("entries", list(derive_messages(events, history(), {}, {}))) == []
+    assert arrows_of("entries", list(infer_arrows(events, history(), {}, {}))) == []
 
 
 def test_an_old_entry_left_its_source_when_that_was_asked() -> None:
@@ -103,7 +103,7 @@ def test_an_old_entry_left_its_source_when_that_was_asked() -> None:
         "n0": [Appended(at=5, index=1, term=1, digest=0)],
         "n1": [SourceChosen(at=50, source="n0"), Appended(at=60, index=1, term=1, digest=0)],
     }
-    assert arrows_of("entries", list(derive_messages(late, history(), {}, {}))) == [
+    assert arrows_of("entries", list(infer_arrows(late, history(), {}, {}))) == [
         ("n0", "n1", 50, 60)
     ]
 
@@ -117,7 +117,7 @@ def test_entries_of_one_instant_are_one_arrow() -> None:
             Appended(at=12, index=3, term=1, digest=0),
         ],
     }
-    arrows = derive_messages(batch, history(), {}, {})
+    arrows = infer_arrows(batch, history(), {}, {})
     assert [(arrow.arrived, arrow.text) for arrow in arrows] == [
         (9, "entries 1 to 2 of term 1"),
         (12, "entry 3 of term 1"),
@@ -129,7 +129,7 @@ def test_of_too_many_arrows_those_near_a_moment_are_kept() -> None:
         Arrow(departed=at, arrived=at, source="n0", target="n1", kind="vote", text="")
         for at in range(2 * messages.ARROWS_MAX)
     ]
-    kept = nearest(many, [messages.ARROWS_MAX], "All.")
+    kept = nearest_messages(many, [messages.ARROWS_MAX], "All.")
     assert len(kept.arrows) == messages.ARROWS_MAX
     assert abs(kept.arrows[0].departed - messages.ARROWS_MAX // 2) <= 1
     assert (
@@ -139,4 +139,4 @@ def test_of_too_many_arrows_those_near_a_moment_are_kept() -> None:
 
 
 def test_no_traces_no_messages() -> None:
-    assert derived_messages({}, history(), {}, {}, [5]) == messages.NO_MESSAGES
+    assert infer_messages({}, history(), {}, {}, [5]) == messages.NO_MESSAGES

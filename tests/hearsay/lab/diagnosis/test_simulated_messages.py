@@ -8,32 +8,32 @@ from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.trace import SourceChosen
 from hearsay.judging.messages import CLIENTS
 from hearsay.lab.cluster.client_log import by_operation
-from hearsay.lab.diagnosis.message_capture import AROUND_NS, CapturedMessages, capture
+from hearsay.lab.diagnosis.message_capture import CAPTURE_WINDOW_NS, CapturedMessages, capture
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import Simulated, simulate
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 
-PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
+PLAN = sample_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 MOMENT = 3_000_000_000
 
 
 @pytest.fixture(scope="module")
-def heard() -> tuple[Simulated, CapturedMessages]:
+def heard() -> tuple[SimulationResult, CapturedMessages]:
     return capture(PLAN, [MOMENT])
 
 
-def test_listening_changes_nothing(heard: tuple[Simulated, CapturedMessages]) -> None:
+def test_listening_changes_nothing(heard: tuple[SimulationResult, CapturedMessages]) -> None:
     alone = simulate(PLAN)
     assert heard[0].events == alone.events
     assert heard[0].traces == alone.traces
 
 
 def test_messages_near_the_moment_are_heard_and_no_others(
-    heard: tuple[Simulated, CapturedMessages],
+    heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
     arrows = heard[1].arrows()
     assert {arrow.kind for arrow in arrows} >= {"client", "entries", "gossip"}
-    assert all(abs(arrow.departed - MOMENT) <= AROUND_NS for arrow in arrows)
+    assert all(abs(arrow.departed - MOMENT) <= CAPTURE_WINDOW_NS for arrow in arrows)
     assert all(arrow.arrived is None or arrow.arrived > arrow.departed for arrow in arrows)
     nodes = {"n0", "n1", "n2"}
     assert {arrow.source for arrow in arrows} | {arrow.target for arrow in arrows} == {
@@ -43,7 +43,7 @@ def test_messages_near_the_moment_are_heard_and_no_others(
 
 
 def test_every_pull_goes_to_the_source_that_the_node_recorded(
-    heard: tuple[Simulated, CapturedMessages],
+    heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
     simulated, captured = heard
     pulls = [
@@ -63,7 +63,7 @@ def test_every_pull_goes_to_the_source_that_the_node_recorded(
 
 
 def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
-    heard: tuple[Simulated, CapturedMessages],
+    heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
     history = heard[0].history()
     routes = routes_from_attempts(by_operation(history, heard[1].attempts))
@@ -73,7 +73,7 @@ def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
 
 
 def test_traces_tell_where_a_write_was_acknowledged(
-    heard: tuple[Simulated, CapturedMessages],
+    heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
     simulated, captured = heard
     history, options = simulated.history(), PLAN.options

@@ -21,8 +21,8 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
-from hearsay.judging.fault_context import faults_of
-from hearsay.lab.diagnosis.surroundings import UP_TO_DATE, Surroundings
+from hearsay.judging.fault_context import describe_active_faults
+from hearsay.lab.diagnosis.surroundings import RULE_UP_TO_DATE, NodeDiagnoser
 from tests.checker.raft.scripts import booted
 from tests.fake_system import cuts_in
 
@@ -71,11 +71,11 @@ TRACES: dict[str, list[NodeEvent]] = {
 def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     held: FaultWindow, expected: str
 ) -> None:
-    around = Surroundings([held], {})
-    assert around.explain(violation("commit rule")).said == (
+    around = NodeDiagnoser([held], {})
+    assert around.explain(violation("commit rule")).description == (
         expected and f"{expected} ({held.kind} since 2.000 s)"
     )
-    assert faults_of([held], "n0", 5 * SECOND) == ""
+    assert describe_active_faults([held], "n0", 5 * SECOND) == ""
 
 
 @pytest.mark.parametrize(
@@ -89,9 +89,9 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     ids=["two votes", "behind", "role", "other death"],
 )
 def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
-    assert Surroundings([], TRACES).explain(found).said == expected
+    assert NodeDiagnoser([], TRACES).explain(found).description == expected
     # Times of nodes with wrong clocks cannot be compared.
-    assert Surroundings([fault("clock:bump", "n1")], TRACES).explain(found).said == ""
+    assert NodeDiagnoser([fault("clock:bump", "n1")], TRACES).explain(found).description == ""
 
 
 @pytest.mark.parametrize(
@@ -104,10 +104,10 @@ def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> N
 def test_a_death_is_explained_by_the_code_in_the_trace(code: ViolationCode, rule: str) -> None:
     traces = TRACES | {"n0": [*TRACES["n0"], Stopped(3 * SECOND, "any text", code)]}
     death = violation("unexpected death")
-    found = Surroundings([], traces).explain(death)
-    assert found.said == "n0, a leader, pulled entries from n1, whose log ended at entry 7"
+    found = NodeDiagnoser([], traces).explain(death)
+    assert found.description == "n0, a leader, pulled entries from n1, whose log ended at entry 7"
     assert found.rule == rule
-    assert Surroundings([fault("clock:bump", "n1")], traces).explain(death).said == ""
+    assert NodeDiagnoser([fault("clock:bump", "n1")], traces).explain(death).description == ""
 
 
 def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
@@ -122,11 +122,11 @@ def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
         "n2": [Appended(at=1, index=6, term=1, digest=0), Voted(at=3, term=2, candidate="n0")],
     }
     lost = replace(violation("leader completeness"), at=4)
-    assert Surroundings([], traces).explain(lost).said == (
+    assert NodeDiagnoser([], traces).explain(lost).description == (
         "the log of n0 ended at entry 6 of term 1, but nodes with newer logs voted for it: n1"
         " (last entry 7 of term 1)"
     )
-    assert Surroundings([], traces).explain(lost)[1:4] == (("n1",), 3, UP_TO_DATE)
+    assert NodeDiagnoser([], traces).explain(lost)[1:4] == (("n1",), 3, RULE_UP_TO_DATE)
 
 
 def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -> None:
@@ -138,7 +138,10 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
     # In a live run, nodes hand over leadership and stop at the end; those events must not count.
     traces["n1"] += [RoleChanged(4 * SECOND, "leader", 2), Stopped(5 * SECOND, "shut down")]
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
-    assert Surroundings([], traces).explain(stuck).said == "n1 has received no entry since 1.000 s"
+    assert (
+        NodeDiagnoser([], traces).explain(stuck).description
+        == "n1 has received no entry since 1.000 s"
+    )
 
 
 def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
@@ -149,16 +152,16 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
         ],
     }
     stuck = violation("never settles")
-    said = "nobody has led after n0, which last acted as leader at 2.000 s"
-    assert Surroundings([], traces).explain(stuck).said == said
-    assert Surroundings([], traces).explain(replace(stuck, at=9 * SECOND))[:3:2] == (
-        f"{said}; nobody stood for election from 2.000 s to 9.000 s",
+    message = "nobody has led after n0, which last acted as leader at 2.000 s"
+    assert NodeDiagnoser([], traces).explain(stuck).description == message
+    assert NodeDiagnoser([], traces).explain(replace(stuck, at=9 * SECOND))[:3:2] == (
+        f"{message}; nobody stood for election from 2.000 s to 9.000 s",
         2 * SECOND,
     )
-    assert Surroundings([fault("clock:rate", "n1")], traces).explain(stuck).said == said
-    assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck).said
-    never = Surroundings([], {"n0": traces["n0"][1:]}).explain(stuck)
-    assert never.said.startswith("no node has ever led")
+    assert NodeDiagnoser([fault("clock:rate", "n1")], traces).explain(stuck).description == message
+    assert not NodeDiagnoser([], {"n0": traces["n0"][:1]}).explain(stuck).description
+    never = NodeDiagnoser([], {"n0": traces["n0"][1:]}).explain(stuck)
+    assert never.description.startswith("no node has ever led")
 
 
 def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
@@ -167,29 +170,29 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
         TermAdopted(at=2 * SECOND, term=2),
     ]
     wrote = violation("entries come from leaders")
-    assert Surroundings([], {"n0": kept}).explain(wrote).said == (
+    assert NodeDiagnoser([], {"n0": kept}).explain(wrote).description == (
         "n0 kept leading in term 2, although it was elected for term 1: it did not step down when"
         " it saw a later term at 2.000 s"
     )
     stepped_down = RoleChanged(at=2 * SECOND, role="follower", term=2)
-    assert not Surroundings([], {"n0": [*kept, stepped_down]}).explain(wrote).said
+    assert not NodeDiagnoser([], {"n0": [*kept, stepped_down]}).explain(wrote).description
 
 
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
-    around = Surroundings([fault("damage:wipe", "n0")], {"n0": [empty]})
-    sentences = around.explain(violation("terms never go back")).said
+    around = NodeDiagnoser([fault("damage:wipe", "n0")], {"n0": [empty]})
+    sentences = around.explain(violation("terms never go back")).description
     assert sentences.startswith(
         "a fault destroyed data of n0 (damage:wipe at 2.000 s); a correct node "
     )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
-    assert Surroundings([fault("power", "n0")], kept).explain(violation("recovery")).said == (
-        "a fault had stopped n0 (power at 2.000 s)"
-    )
-    assert Surroundings([fault("crash", "n0")], kept).explain(violation("recovery")).said == (
-        "a fault had crashed n0 in the middle of its work (crash, after 2.000 s)"
-    )
+    assert NodeDiagnoser([fault("power", "n0")], kept).explain(
+        violation("recovery")
+    ).description == ("a fault had stopped n0 (power at 2.000 s)")
+    assert NodeDiagnoser([fault("crash", "n0")], kept).explain(
+        violation("recovery")
+    ).description == ("a fault had crashed n0 in the middle of its work (crash, after 2.000 s)")
     dying = violation("unexpected death")
-    assert Surroundings([fault("kill", "n0")], {}).explain(dying).said == (
+    assert NodeDiagnoser([fault("kill", "n0")], {}).explain(dying).description == (
         "n0 died while restarting after a fault (kill at 2.000 s)"
     )

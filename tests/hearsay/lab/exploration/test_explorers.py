@@ -11,13 +11,13 @@ from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.lab.exploration.explorers import explorer_of, with_priorities
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import read_plan, simulate
 from tests.hearsay.lab.simulated.determinism import lines
 from tests.hearsay.stored import store_run
 from tests.sampling import deep_after
 
-FRESH = partial(draw_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
+FRESH = partial(sample_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
 
 
 @pytest.mark.parametrize("seed", deep_after(2, range(20)))
@@ -32,7 +32,7 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
 
 
 def test_a_stored_run_with_a_broken_world_is_bad_input(tmp_path: Path) -> None:
-    run = store_run(tmp_path, simulate(draw_plan(0, {"time_s": 1.0})))
+    run = store_run(tmp_path, simulate(sample_plan(0, {"time_s": 1.0})))
     run.record.write_text(run.record.read_text().replace('"rare": ', '"rare": "x", "was": '))
     with pytest.raises(BadInput, match=r"run\.json: world: .*rare"):
         read_plan(run)
@@ -42,11 +42,11 @@ def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
     plan = next(
         plan
         for plan in map(with_priorities, map(FRESH, range(100)))
-        if plan.world.network.priorities is not None
-        and plan.world.network.priorities.delay_max_ns > 500_000_000
+        if plan.simulation.network.priorities is not None
+        and plan.simulation.network.priorities.delay_max_ns > 500_000_000
     )
-    assert plan.world.network.priorities is not None
-    assert plan.world.network.priorities.until_ns == plan.schedule.steps[-1].at_ns
+    assert plan.simulation.network.priorities is not None
+    assert plan.simulation.network.priorities.until_ns == plan.schedule.steps[-1].at_ns
     assert list(lines(simulate(plan))) != list(lines(simulate(FRESH(plan.options.seed))))
 
 

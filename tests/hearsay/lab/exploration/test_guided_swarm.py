@@ -8,14 +8,14 @@ import pytest
 
 from hearsay.base.names import PPM, Nanos
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import plan_of
-from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.guarantees import promises_of
+from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.guarantees import guarantees_of
 from hearsay.lab.simulated.run import Plan
 from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.faults.clock import DriftClock
-from hearsay.nemesis.schedule import Schedule, Timed, encode, heal_at
+from hearsay.nemesis.faults.clock import ClockRate
+from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
@@ -28,7 +28,7 @@ SEEDS = range(12)
 
 
 def plans(*needs: Need) -> list[Plan]:
-    return [draw_plan(seed, {}, needs) for seed in SEEDS]
+    return [sample_plan(seed, {}, needs) for seed in SEEDS]
 
 
 @pytest.mark.parametrize("need", FAULTS_FOR, ids=lambda need: need.name)
@@ -39,17 +39,17 @@ def test_the_faults_that_are_needed_are_planned(need: Need) -> None:
 
 
 def test_peace_is_such_that_promises_of_time_can_be_judged() -> None:
-    for plan in plans(Need.PEACE, Need.CRASH):
-        patience = promises_of(plan.world).patience
-        assert patience is not None
+    for plan in plans(Need.FAULT_FREE_PERIOD, Need.CRASH):
+        timeout = guarantees_of(plan.simulation).time_limits
+        assert timeout is not None
         longest = max(step.duration_ns for step in plan.schedule.steps)
-        assert longest >= patience.elect
+        assert longest >= timeout.election_ns
 
 
 def test_clocks_run_apart_by_no_more_than_nodes_are_told() -> None:
     for plan in plans(Need.CLOCK_DRIFT, Need.LEASE_READS):
-        allowed = plan.world.node["clock_drift_max_ppm"]
-        drift = plan.world.clock.drift_max_ppm
+        allowed = plan.simulation.node["clock_drift_max_ppm"]
+        drift = plan.simulation.clock.drift_max_ppm
         assert isinstance(allowed, int)
         assert drift > 0
         assert (PPM + drift) * PPM <= (PPM - drift) * (PPM + allowed)
@@ -58,29 +58,32 @@ def test_clocks_run_apart_by_no_more_than_nodes_are_told() -> None:
 def test_a_given_schedule_with_wrong_clocks_gets_lease_reads_only_on_request(
     tmp_path: Path,
 ) -> None:
-    drift = Timed(at_ns=Nanos(0), duration_ns=Nanos(1), fault=DriftClock(Leader(), -400_000))
+    drift = TimedFault(at_ns=Nanos(0), duration_ns=Nanos(1), fault=ClockRate(Leader(), -400_000))
     file = tmp_path / "schedule.json"
     file.write_bytes(encode(Schedule(steps=(drift, heal_at(1)))))
     given = {"schedule": str(file)}
-    assert {draw_plan(seed, given).options.reads for seed in range(10)} == {"linearizable"}
-    assert draw_plan(0, {**given, "reads": "lease"}).options.reads == "lease"
+    assert {sample_plan(seed, given).options.reads for seed in range(10)} == {"linearizable"}
+    assert sample_plan(0, {**given, "reads": "lease"}).options.reads == "lease"
 
 
 def test_limits_are_small_where_they_are_to_be_reached() -> None:
     for plan in plans(Need.OVERLOAD, Need.PARTITION):
-        assert promises_of(plan.world).backlog_max is not None
-        limit, batch = plan.world.network.entries_bytes_max, plan.world.node["batch_bytes_max"]
+        assert guarantees_of(plan.simulation).backlog_max is not None
+        limit, batch = (
+            plan.simulation.network.entries_bytes_max,
+            plan.simulation.node["batch_bytes_max"],
+        )
         assert isinstance(batch, int)
         assert limit is not None
         assert limit > batch
-    assert all(plan.world.forwarding for plan in plans(Need.GATEWAY))
-    assert all(plan.world.node["children_max"] == 1 for plan in plans(Need.CHAINS))
+    assert all(plan.simulation.forwarding for plan in plans(Need.GATEWAY))
+    assert all(plan.simulation.node["children_max"] == 1 for plan in plans(Need.CHAINS))
 
 
 def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
-    assert {plan.options.rate_hz for plan in plans(Need.QUIET, Need.FLAPPING)} == {QUIET_HZ}
-    overlapping = plans(Need.OVERLAP, Need.FLAPPING)
-    assert {plan.options.at_once for plan in overlapping} == {OVERLAPPING}
+    assert {plan.options.rate_hz for plan in plans(Need.LOW_LOAD, Need.FLAPPING)} == {LOW_RATE_HZ}
+    overlapping = plans(Need.OVERLAPPING_FAULTS, Need.FLAPPING)
+    assert {plan.options.at_once for plan in overlapping} == {OVERLAPPING_FAULTS_MAX}
     assert {plan.options.at_once for plan in plans(Need.FLAPPING)} == {1}
 
 
@@ -112,9 +115,9 @@ def test_bugs_that_only_a_suspicion_shows_are_caught(bug: str, checker: str) -> 
 
 def test_correct_nodes_get_by_turns_what_every_bug_needs() -> None:
     for number, mutant in enumerate(CATALOGUE.values()):
-        plan = plan_of(number, None, guided=True)
-        alike = plan_of(number, mutant, guided=True)
-        assert plan.world == alike.world
+        plan = plan_for_mutant(number, None, guided=True)
+        alike = plan_for_mutant(number, mutant, guided=True)
+        assert plan.simulation == alike.simulation
         assert plan.schedule == alike.schedule
         assert plan.options.bug is None
     assert CORRECT not in CATALOGUE

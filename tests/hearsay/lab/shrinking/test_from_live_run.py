@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos
-from hearsay.histories.cluster.event import Invoked, Opened
+from hearsay.histories.cluster.event import Invoked, JournalHeader
 from hearsay.histories.journal import JournalWriter, read_journal
-from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import caught_live, hearsay, hearsay_here
@@ -44,30 +44,30 @@ def calls_of(run: RunDirectory) -> list[tuple[int, object]]:
 def test_the_closest_simulated_run_makes_the_calls_of_the_live_one(live: RunDirectory) -> None:
     plan = plan_from_live_run(live, live.read_record())
     assert plan.script is not None
-    asked = [(call.at_ns, call.call) for call in plan.script.calls]
-    assert len(asked) > 20
-    late = calls_of(live)[0][0] - asked[0][0]
-    assert [(time + late, call) for time, call in asked] == calls_of(live)[: len(asked)]
+    requested = [(call.at_ns, call.call) for call in plan.script.calls]
+    assert len(requested) > 20
+    late = calls_of(live)[0][0] - requested[0][0]
+    assert [(time + late, call) for time, call in requested] == calls_of(live)[: len(requested)]
     simulated = [event for event in simulate(plan).events if isinstance(event, Invoked)]
-    made = [event.call for event in simulated[: len(asked)]]
-    assert sorted(map(repr, made)) == sorted(repr(call) for _, call in asked)
+    made = [event.call for event in simulated[: len(requested)]]
+    assert sorted(map(repr, made)) == sorted(repr(call) for _, call in requested)
 
 
 def test_a_live_run_may_take_any_time_to_begin(live: RunDirectory, tmp_path: Path) -> None:
     slow = RunDirectory(tmp_path)
     slow.schedule.write_bytes(live.schedule.read_bytes())
     opened, *events = read_journal(live.journal).events
-    assert isinstance(opened, Opened)
+    assert isinstance(opened, JournalHeader)
     with JournalWriter(slow.journal, opened) as journal:
         for event in events:
-            assert not isinstance(event, Opened)
+            assert not isinstance(event, JournalHeader)
             journal.write(replace(event, time=Nanos(event.time + 60 * 10**9)))
     record = live.read_record()
     assert plan_from_live_run(slow, record).script == plan_from_live_run(live, record).script
 
 
 def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
-    first, second, third = islice(worlds(plan_from_live_run(live, live.read_record())), 3)
+    first, second, third = islice(reseeded_plans(plan_from_live_run(live, live.read_record())), 3)
     assert len({first.options.seed, second.options.seed, third.options.seed}) == 3
     assert first.script == second.script == third.script
     assert first.schedule == second.schedule

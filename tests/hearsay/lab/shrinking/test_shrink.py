@@ -15,7 +15,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
-from hearsay.lab.own_faults import SIMULATED
+from hearsay.lab.own_faults import SIMULATED_FAULTS
 from hearsay.lab.shrinking.regression import (
     encode,
     pytest_file,
@@ -24,37 +24,37 @@ from hearsay.lab.shrinking.regression import (
     write_regression,
 )
 from hearsay.lab.shrinking.shrink import (
-    Shrinking,
-    Spent,
+    BudgetExhausted,
+    Shrinker,
+    count_steps,
+    describe_steps,
     failures_in,
-    steps_of,
-    story_of,
 )
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
+    event_times_ns,
     faults_of,
-    moments,
-    nearer,
-    plain_names,
+    normalize_names,
     round_times,
-    scripts,
+    scripted_variants,
+    shorten_gap,
     with_calls,
     with_faults,
     with_nodes,
 )
-from hearsay.lab.simulated.run import Plan, Simulated, read_plan, simulate
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.lab.simulated.run import Plan, SimulationResult, read_plan, simulate
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import DropReplies, Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.plan import Pace
-from hearsay.nemesis.schedule import Timed
-from hearsay.nemesis.target import All, Leader, Named, There
-from hearsay.nemesis.trigger import Leads, Restarts
+from hearsay.nemesis.schedule import TimedFault
+from hearsay.nemesis.target import All, Leader, Named, TriggerNode
+from hearsay.nemesis.trigger import BecomesLeader, Restarts
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.shrinking.simplification import simpler_faults, without_triggers
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
 from tests.zoo.command import SHRUNK
@@ -63,7 +63,7 @@ pytestmark = pytest.mark.deep
 
 
 @cache
-def planted() -> Simulated:
+def planted() -> SimulationResult:
     """Simulate about 400 operations and 8 faults on nodes that commit without a majority."""
     options = RunOptions(
         seed=6, nodes=5, faults=("partition", "kill"), time_s=19.0, rate_hz=20.0,
@@ -73,12 +73,12 @@ def planted() -> Simulated:
         first_ns=2 * SECOND, duration_min_ns=1_300 * MS, duration_max_ns=1_500 * MS,
         recovery_ns=300 * MS, interval_ns=1_900 * MS, tail_ns=SECOND,
     )  # fmt: skip
-    schedule = plan_faults(options, SIMULATED, pace=pace)
-    return simulate(Plan(options=options, schedule=schedule, world=WorldOptions(nodes=5)))
+    schedule = plan_faults(options, SIMULATED_FAULTS, pace=pace)
+    return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=5)))
 
 
 @cache
-def padded() -> Simulated:
+def padded() -> SimulationResult:
     """Add twelve irrelevant writes to the shrunk run of ``forgets-vote``, and simulate it."""
     plan = read_regression(SHRUNK / "forgets-vote.json").plan
     more = (call(50 + 40 * number, number % 3, Write("k9", number)) for number in range(12))
@@ -86,33 +86,37 @@ def padded() -> Simulated:
     return simulate(with_calls(plan, calls))
 
 
-def search_from(simulated: Simulated) -> Shrinking:
+def search_from(simulated: SimulationResult) -> Shrinker:
     failures = failures_in(simulated.verdicts(Budget()))
-    shrinking = Shrinking(simulated.plan, failures, judging=Budget, may_go_on=lambda _: True)
+    shrinking = Shrinker(
+        simulated.plan, failures, make_budget=Budget, should_continue=lambda _: True
+    )
     shrinking.search()
     return shrinking
 
 
 @cache
-def shrunk() -> Shrinking:
+def shrunk() -> Shrinker:
     return search_from(padded())
 
 
 def written_down() -> Plan:
     plan = planted().plan
-    return next(scripts(plan, script_of(planted().events, plan.options.concurrency)))
+    return next(scripted_variants(plan, script_of(planted().events, plan.options.concurrency)))
 
 
 def with_final_reads(options: RunOptions) -> Plan:
     """Return a plan like that of a live run: a script, and then the workload's final reads."""
     drawn = Plan(
-        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=3)
+        options=options,
+        schedule=plan_faults(options, SIMULATED_FAULTS),
+        simulation=ClusterOptions(nodes=3),
     )
-    listed = scripts(drawn, script_of(simulate(drawn).events, options.concurrency))
+    listed = scripted_variants(drawn, script_of(simulate(drawn).events, options.concurrency))
     return next(plan for plan in listed if plan.script and plan.script.final_reads)
 
 
-def small(*calls: ScriptedCall, faults: tuple[Timed, ...] = ()) -> Plan:
+def small(*calls: ScriptedCall, faults: tuple[TimedFault, ...] = ()) -> Plan:
     return with_faults(with_calls(written_down(), calls), faults)
 
 
@@ -120,8 +124,8 @@ def call(at_ms: int, worker: int, what: Read | Write | CompareAndSet) -> Scripte
     return ScriptedCall(at_ns=Nanos(at_ms * MS), worker=worker, call=what)
 
 
-def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> Timed:
-    return Timed(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
+def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> TimedFault:
+    return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
 
 
 def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails() -> None:
@@ -130,22 +134,24 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     assert len(faults_of(planted().plan)) >= 8
     shrinking = search_from(planted())
     best = shrinking.best
-    assert steps_of(best) <= 8
+    assert count_steps(best) <= 8
     assert best.options.nodes == 3
     assert best.options.workload_options == {}
     regression = regression_of(best, shrinking.failure)
     assert regression.fails()
-    assert not regression.accuses_correct_nodes()
+    assert not regression.fails_on_correct_nodes()
 
 
 def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -> None:
     first = fault(2_000, 1_500, Kill(Leader()))
-    triggers = Leads(), Restarts(after_ns=Nanos(50 * MS)), Restarts(count=9)
-    waiting = [replace(first, fault=Pause(There()), when=when) for when in triggers]
-    waiting[0] = replace(waiting[0], fault=Isolate(There()), duration_ns=Nanos(MS))
+    triggers = BecomesLeader(), Restarts(after_ns=Nanos(50 * MS)), Restarts(count=9)
+    waiting = [replace(first, fault=Pause(TriggerNode()), when=when) for when in triggers]
+    waiting[0] = replace(waiting[0], fault=Isolate(TriggerNode()), duration_ns=Nanos(MS))
     options = RunOptions(seed=1, time_s=5.0, rate_hz=5.0)
     plan = Plan(
-        options=options, schedule=plan_faults(options, SIMULATED), world=WorldOptions(nodes=3)
+        options=options,
+        schedule=plan_faults(options, SIMULATED_FAULTS),
+        simulation=ClusterOptions(nodes=3),
     )
     events = simulate(with_faults(plan, (first, *waiting))).events
     began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
@@ -158,8 +164,8 @@ def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -
 
 def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
     best, failure = shrunk().best, shrunk().failure
-    assert steps_of(padded().plan) == 14
-    assert steps_of(best) == 2
+    assert count_steps(padded().plan) == 14
+    assert count_steps(best) == 2
     assert failure in failures_in(simulate(best).verdicts(Budget()))
     calls, faults = calls_of(best), faults_of(best)
     less = [with_calls(best, calls[:n] + calls[n + 1 :]) for n in range(len(calls))]
@@ -182,18 +188,18 @@ def test_final_reads_are_shrunk_and_told_like_other_calls() -> None:
     made = [event.call for event in simulate(best).events if isinstance(event, Invoked)]
     write, read = made
     assert (write, read) == (Write("k0", 1), Read("k0"))
-    assert len(story_of(best)) == 2
+    assert len(describe_steps(best)) == 2
 
 
 def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
     failures = failures_in(padded().verdicts(Budget()))
-    shrinking = Shrinking(
-        padded().plan, failures, judging=Budget, may_go_on=lambda now: now.runs < 12
+    shrinking = Shrinker(
+        padded().plan, failures, make_budget=Budget, should_continue=lambda now: now.runs < 12
     )
-    with pytest.raises(Spent):
+    with pytest.raises(BudgetExhausted):
         shrinking.search()
     assert shrinking.runs == 12
-    assert steps_of(shrinking.best) < 14
+    assert count_steps(shrinking.best) < 14
     assert regression_of(shrinking.best, shrinking.failure).fails()
 
 
@@ -237,7 +243,7 @@ def test_the_story_tells_faults_and_calls_in_the_order_of_time() -> None:
     plan = small(
         call(300, 1, Write("k0", 1)), faults=(fault(200, 500, Isolate(Named((NodeId("n0"),)))),)
     )
-    assert story_of(plan) == (
+    assert describe_steps(plan) == (
         "0.2 s  isolate n0 for 0.5 s",
         "0.3 s  client 1: write k0 1",
     )
@@ -249,7 +255,7 @@ def test_keys_and_values_are_named_in_the_order_of_their_first_use() -> None:
         call(2, 0, CompareAndSet("k17", 40, 99)),
         call(3, 0, Read("k2")),
     )
-    assert [scripted.call for scripted in calls_of(plain_names(plan))] == [
+    assert [scripted.call for scripted in calls_of(normalize_names(plan))] == [
         Write("k0", 1),
         CompareAndSet("k0", 1, 2),
         Read("k1"),
@@ -258,28 +264,28 @@ def test_keys_and_values_are_named_in_the_order_of_their_first_use() -> None:
 
 def test_plain_names_do_not_make_the_final_reads_accuse_correct_nodes() -> None:
     plan = with_final_reads(RunOptions(seed=1, workload="append", time_s=2.0, rate_hz=5.0))
-    assert isinstance(simulate(plain_names(plan)).verdict(Budget()), Valid)
+    assert isinstance(simulate(normalize_names(plan)).verdict(Budget()), Valid)
 
 
 def test_times_come_nearer_and_become_round_in_their_order() -> None:
     kill = Kill(Named((NodeId("n1"),)))
     plan = small(call(1234, 0, Read("k")), faults=(fault(2345, 1111, kill),))
-    closer = nearer(plan, 1, 10 * MS)
-    assert moments(closer)[:3] == (1234 * MS, 1244 * MS, 2355 * MS)
-    assert moments(closer)[-1] == moments(plan)[-1] - 1101 * MS
-    assert moments(round_times(plan, 100 * MS))[:3] == (1200 * MS, 2300 * MS, 3500 * MS)
+    closer = shorten_gap(plan, 1, 10 * MS)
+    assert event_times_ns(closer)[:3] == (1234 * MS, 1244 * MS, 2355 * MS)
+    assert event_times_ns(closer)[-1] == event_times_ns(plan)[-1] - 1101 * MS
+    assert event_times_ns(round_times(plan, 100 * MS))[:3] == (1200 * MS, 2300 * MS, 3500 * MS)
 
 
 def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     kill = Kill(Named((NodeId("n1"), NodeId("n4"))))
     fewer = with_nodes(small(faults=(fault(1000, 1000, kill),)), 3)
-    assert fewer.world.nodes == fewer.options.nodes == 3
+    assert fewer.simulation.nodes == fewer.options.nodes == 3
     assert [step.fault for step in faults_of(fewer)] == [Kill(Named((NodeId("n1"),)))]
 
 
 def test_a_power_loss_becomes_a_kill_if_that_suffices() -> None:
     plan = read_regression(SHRUNK / "nothing-on-disk.json").plan
-    harsher = [replace(step, fault=LosePower(All(), torn=True)) for step in faults_of(plan)]
+    harsher = [replace(step, fault=PowerLoss(All(), torn=True)) for step in faults_of(plan)]
     best = search_from(simulate(with_faults(plan, harsher))).best
     assert [type(step.fault) for step in faults_of(best)] == [Kill]
 

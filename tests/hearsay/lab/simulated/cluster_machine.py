@@ -8,26 +8,29 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from hearsay.base.names import MS, Nanos, NodeId
-from hearsay.base.seeds import derive
+from hearsay.base.seeds import derive_rng
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.monitor import RaftMonitor
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, Indeterminate
-from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair
+from hearsay.histories.pairing import pair_events
 from hearsay.lab.cluster.requests import outcome_of, request_of
-from hearsay.lab.cluster.settling import disagreement
+from hearsay.lab.cluster.settling import unsettled_reason
 from hearsay.lab.simulated.run import CORRECT
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.inject import Injected, heal_all, inject, undo
-from hearsay.nemesis.parts import Parts
-from hearsay.system_under_test.gossip_raft.core.client_session import Ending, SessionTimeouts
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
+from hearsay.nemesis.parts import Controls
+from hearsay.system_under_test.gossip_raft.core.client_session import CallOutcome, SessionTimeouts
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.history_strategies import calls
 from tests.system_under_test.gossip_raft.watched import done
@@ -56,8 +59,8 @@ class ClusterMachine(RuleBasedStateMachine):
         self.monitor = RaftMonitor()
         self.watched: dict[NodeId, int] = {}
         self.deaths: list[str] = []
-        self.held: list[Injected] = []
-        self.events: list[Event] = [Opened()]
+        self.held: list[InjectedFault] = []
+        self.events: list[Event] = [JournalHeader()]
         self.workload = workload("register")
         self.clients: dict[int, tuple[ProcessId, SimulatedClient]] = {}
         self.busy: set[int] = set()
@@ -75,16 +78,16 @@ class ClusterMachine(RuleBasedStateMachine):
         op, self.ops = self.ops, self.ops + 1
         self.events.append(Invoked(time=self._now, op=op, process=process, call=call))
 
-        def ended(ending: Ending) -> None:
+        def ended(ending: CallOutcome) -> None:
             self._completed(worker, op, call, ending)
 
         client.call(request_of(call, self.workload.name), ended)
 
     def _suffer(self, fault: Fault, seed: int) -> None:
         self._step(f"{fault}")
-        rng = derive(seed, "injection")
+        rng = derive_rng(seed, "injection")
         try:
-            self.held.append(done(inject(fault, Parts.of(self._cluster), rng, self.held)))
+            self.held.append(done(inject(fault, Controls.of(self._cluster), rng, self.held)))
         except NemesisError:
             return  # This cluster cannot have that partition, or the fault finds no node to hit.
 
@@ -93,13 +96,13 @@ class ClusterMachine(RuleBasedStateMachine):
     def undo(self, number: int) -> None:
         injected = self.held.pop(number % len(self.held))
         self._step(f"undo {injected.fault}")
-        done(undo(injected, Parts.of(self._cluster)))
+        done(undo(injected, Controls.of(self._cluster)))
 
     @rule()
     def heal(self) -> None:
         self._step("heal all")
         self.held.clear()
-        done(heal_all(Parts.of(self._cluster)))
+        done(heal_all(Controls.of(self._cluster)))
 
     @rule(milliseconds=st.sampled_from((5, 50, 700)))
     def wait(self, milliseconds: int) -> None:
@@ -124,28 +127,28 @@ class ClusterMachine(RuleBasedStateMachine):
     def teardown(self) -> None:
         if self.cluster is None or self.monitor.anomalies() or self.deaths:
             return
-        done(heal_all(Parts.of(self._cluster)))
+        done(heal_all(Controls.of(self._cluster)))
         scheduler = self._cluster.scheduler
-        patience = scheduler.now + PATIENCE_NS
+        timeout = scheduler.now + PATIENCE_NS
         problem: str | None = ""
         while problem is not None or self.busy:
-            assert scheduler.now < patience, problem
+            assert scheduler.now < timeout, problem
             scheduler.run_for(100 * MS)
             self.nothing_is_violated()
-            problem = disagreement(self._cluster.nodes, self._cluster.statuses())
+            problem = unsettled_reason(self._cluster.nodes, self._cluster.statuses())
         verdict = self.monitor.finish()
         assert not isinstance(verdict, Invalid), verdict
         for checker in all_checkers(self.workload):
-            verdict = checker.check(pair(self.events), Budget())
+            verdict = checker.check(pair_events(self.events), Budget())
             assert not isinstance(verdict, Invalid), verdict
 
     # --- helpers -----------------------------------------------------------------------
 
-    def _begin(self, world: WorldOptions, seed: int) -> None:
+    def _begin(self, world: ClusterOptions, seed: int) -> None:
         """Start the cluster and wait for a leader, so that each Hypothesis example has one."""
         self.cluster = cluster = SimulatedCluster(
             world,
-            lambda name: derive(seed, "world", name),
+            lambda name: derive_rng(seed, "world", name),
             rules=self.nodes.rules,
             wrap_storage=self.nodes.storage,
         )
@@ -173,7 +176,7 @@ class ClusterMachine(RuleBasedStateMachine):
         contact = worker % len(self._cluster.nodes)
         self.clients[worker] = process, self._cluster.client(name, contact, timeouts)
 
-    def _completed(self, worker: int, op: int, call: Call, ending: Ending) -> None:
+    def _completed(self, worker: int, op: int, call: Call, ending: CallOutcome) -> None:
         process, _ = self.clients[worker]
         outcome = outcome_of(call, ending)
         self.events.append(Completed(time=self._now, op=op, process=process, outcome=outcome))

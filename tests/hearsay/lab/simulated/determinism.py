@@ -15,8 +15,8 @@ from hashlib import blake2b
 
 from hearsay.base.names import Nanos
 from hearsay.histories.journal import encode_event
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import Simulated, simulate
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
@@ -38,7 +38,7 @@ class LooksAtWallClock(Rules):
 PLANTED = {"nothing": Rules, "set order": LooksAtSetOrder, "wall clock": LooksAtWallClock}
 
 
-def lines(simulated: Simulated) -> Iterator[bytes]:
+def lines(simulated: SimulationResult) -> Iterator[bytes]:
     """Yield the journal and the traces as they would be written."""
     yield from map(encode_event, simulated.events)
     for node, events in simulated.traces.items():
@@ -49,11 +49,11 @@ def lines(simulated: Simulated) -> Iterator[bytes]:
 def digest(planted: str) -> str:
     """Return a hash of a few simulated runs whose nodes use the class ``PLANTED[planted]``."""
     mutant = Mutant(name=planted, summary="", breaks=(), rules=PLANTED[planted])
-    said = blake2b()
+    message = blake2b()
     for seed in range(SEEDS if planted == "nothing" else 1):
-        for line in lines(simulate(draw_plan(seed, {"time_s": 5.0}), mutant)):
-            said.update(line + b"\n")
-    return said.hexdigest()
+        for line in lines(simulate(sample_plan(seed, {"time_s": 5.0}), mutant)):
+            message.update(line + b"\n")
+    return message.hexdigest()
 
 
 if __name__ == "__main__":

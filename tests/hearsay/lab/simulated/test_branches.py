@@ -9,10 +9,10 @@ import pytest
 from hearsay.base.names import SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.cluster.event import Opened
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import encode_event
-from hearsay.lab.exploration.swarm import draw_plan
-from hearsay.lab.simulated.run import Simulated, branch, simulate
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.run import SimulationResult, branch, simulate
 from tests.hearsay.lab.simulated.determinism import lines
 
 MOMENT: Final = 3 * SECOND
@@ -25,16 +25,16 @@ SMALL: Final = {
 }
 
 
-def past(simulated: Simulated, until: int = MOMENT) -> list[bytes]:
+def past(simulated: SimulationResult, until: int = MOMENT) -> list[bytes]:
     """Return what happened before ``until``: the lines of the journal, and then the traces."""
-    earlier = [e for e in simulated.events if isinstance(e, Opened) or e.time < until]
+    earlier = [e for e in simulated.events if isinstance(e, JournalHeader) or e.time < until]
     traced = [e for events in simulated.traces.values() for e in events if e.at < until]
     return [*map(encode_event, earlier), *map(encode_event, traced)]
 
 
 def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
     for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
-        plan = draw_plan(seed, {"time_s": 5.0})
+        plan = sample_plan(seed, {"time_s": 5.0})
         first, one, other = (
             simulate(plan),
             simulate(branch(plan, MOMENT, 1)),
@@ -46,12 +46,12 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
 
 
 def test_the_same_seed_gives_the_same_future() -> None:
-    plan = branch(draw_plan(0, SMALL), MOMENT, 7)
+    plan = branch(sample_plan(0, SMALL), MOMENT, 7)
     assert list(lines(simulate(plan))) == list(lines(simulate(plan)))
 
 
 def test_a_future_can_branch_again_later_or_earlier() -> None:
-    plan = draw_plan(0, SMALL)
+    plan = sample_plan(0, SMALL)
     future = branch(plan, MOMENT, 7)
     later = branch(future, MOMENT + SECOND, 8)
     assert past(simulate(later), MOMENT + SECOND) == past(simulate(future), MOMENT + SECOND)
@@ -60,7 +60,7 @@ def test_a_future_can_branch_again_later_or_earlier() -> None:
 
 @pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.deep)])
 def test_correct_nodes_have_no_failing_future(futures: int) -> None:
-    plan = draw_plan(2, {**SMALL, "time_s": 4.5})
+    plan = sample_plan(2, {**SMALL, "time_s": 4.5})
     for seed in range(futures):
         verdict = simulate(branch(plan, MOMENT, seed)).verdict(Budget())
         assert isinstance(verdict, Valid), f"seed {seed}"
@@ -68,7 +68,7 @@ def test_correct_nodes_have_no_failing_future(futures: int) -> None:
 
 @pytest.mark.deep
 def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
-    plan = draw_plan(2, {**SMALL, "bug": "minority-commit"})
+    plan = sample_plan(2, {**SMALL, "bug": "minority-commit"})
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
     kinds: set[type[Verdict]] = set()
     for seed in range(40):

@@ -19,7 +19,7 @@ from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded
 from hearsay.histories.cluster.trace import Booted, NodeEvent, SnapshotInstalled
-from hearsay.lab.simulated.run import Simulated
+from hearsay.lab.simulated.run import SimulationResult
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -52,19 +52,19 @@ LEASING: Final = Campaign(
 class NeverLapses(Rules):
     """Buggy rules: a leader that hears from no other node keeps leading and serving reads."""
 
-    def keeps_leading(self, contacts: int, members: int) -> bool:
+    def has_active_quorum(self, contacts: int, members: int) -> bool:
         del contacts, members
         return True
 
-    def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
+    def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:
         del clock_drift_max_ppm
-        return Nanos(10 * promise)
+        return Nanos(10 * follower_lease)
 
 
 NEVER_LAPSES: Final = Mutant(name="never-lapses", summary="", breaks=(), rules=NeverLapses)
 
 
-def events_of(runs: Sequence[Simulated], kind: type[NodeEvent]) -> list[NodeEvent]:
+def events_of(runs: Sequence[SimulationResult], kind: type[NodeEvent]) -> list[NodeEvent]:
     """Return all events of one kind from the nodes' traces."""
     return [
         event

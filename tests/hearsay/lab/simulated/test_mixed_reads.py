@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -44,7 +44,7 @@ def test_only_checked_reads_that_use_the_lease_are_stale(
         "faults": ("clock-cut",),
         "reads": reads,
     }
-    verdicts = (simulate(draw_plan(seed, given), mutant).verdict(Budget()) for seed in range(20))
+    verdicts = (simulate(sample_plan(seed, given), mutant).verdict(Budget()) for seed in range(20))
     assert any(isinstance(verdict, Invalid) for verdict in verdicts) == is_stale
 
 
@@ -55,4 +55,4 @@ def test_only_checked_reads_that_use_the_lease_are_stale(
 def test_seeds_choose_no_lease_reads_for_given_faults_that_break_leases(
     fault: str, reads: set[str]
 ) -> None:
-    assert {draw_plan(seed, {"faults": (fault,)}).options.reads for seed in range(20)} == reads
+    assert {sample_plan(seed, {"faults": (fault,)}).options.reads for seed in range(20)} == reads

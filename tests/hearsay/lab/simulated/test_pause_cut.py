@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -20,6 +20,6 @@ def test_only_a_leader_that_misses_the_end_of_its_lease_answers_stale_reads() ->
         "faults": ("pause-cut",),
         "reads": "lease",
     }
-    plans, bug = (draw_plan(seed, given) for seed in range(20)), CATALOGUE["lease-after-sleep"]
+    plans, bug = (sample_plan(seed, given) for seed in range(20)), CATALOGUE["lease-after-sleep"]
     failing = (it for it in plans if isinstance(simulate(it, bug).verdict(Budget()), Invalid))
     assert isinstance(simulate(next(failing)).verdict(Budget()), Valid)

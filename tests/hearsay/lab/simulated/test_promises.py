@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.names import MS
-from hearsay.lab.simulated.guarantees import ROUNDS_MIN, promises_of
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.lab.simulated.guarantees import ELECTION_ROUNDS_MIN, guarantees_of
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 
@@ -16,7 +16,7 @@ def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> floa
 
     Return infinity if there is no limit.
     """
-    world = WorldOptions(
+    world = ClusterOptions(
         nodes=nodes,
         node={
             "election_timeout_min_ns": least_ms * MS,
@@ -26,12 +26,12 @@ def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> floa
         network=NetworkOptions(latency_max_ns=slow_ms * MS, jitter=1.0),
         disk=DiskOptions(sync_max_ns=1 * MS),
     )
-    patience = promises_of(world).patience
-    return float("inf") if patience is None else patience.elect / (most_ms * MS)
+    timeout = guarantees_of(world).time_limits
+    return float("inf") if timeout is None else timeout.election_ns / (most_ms * MS)
 
 
 def test_where_time_outs_are_drawn_from_much_hardly_any_election_is_waited_for() -> None:
-    assert rounds(3, 500, 1000) == ROUNDS_MIN
+    assert rounds(3, 500, 1000) == ELECTION_ROUNDS_MIN
 
 
 def test_the_more_may_divide_the_votes_the_longer_it_may_take() -> None:

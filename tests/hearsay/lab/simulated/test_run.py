@@ -12,12 +12,12 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.judging.analysis import analyze
-from hearsay.lab.exploration.swarm import CALLS_WANTED, draw_plan
-from hearsay.lab.own_faults import SIMULATED
+from hearsay.lab.exploration.swarm import FAULT_FREE_CALLS_MIN, sample_plan
+from hearsay.lab.own_faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import read_plan, simulate
 from hearsay.nemesis.faults.operator import MembershipFault
 from hearsay.nemesis.kinds import variants_of
-from hearsay.runs.provenance import record_of
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
@@ -45,7 +45,7 @@ def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_p
 
 
 def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path) -> None:
-    plan = draw_plan(3, {"time_s": 5.0, "rate_hz": 30.0})
+    plan = sample_plan(3, {"time_s": 5.0, "rate_hz": 30.0})
     simulated = simulate(plan)
     run = store_run(tmp_path, simulated)
     assert read_plan(run) == plan
@@ -54,50 +54,50 @@ def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path)
 
 
 def test_a_live_run_has_no_plan_that_decides_it(tmp_path: Path) -> None:
-    plan = draw_plan(3, {"time_s": 5.0})
-    record = record_of(plan.options, "hearsay run --seed 3", (), 17)
+    plan = sample_plan(3, {"time_s": 5.0})
+    record = new_record(plan.options, "hearsay run --seed 3", (), 17)
     with pytest.raises(BadInput, match="hearsay run --seed 3"):
         read_plan(RunStore(tmp_path).create(record))
 
 
 def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
     for seed in range(50):
-        free, fixed = draw_plan(seed, {}), draw_plan(seed, {"concurrency": 3})
+        free, fixed = sample_plan(seed, {}), sample_plan(seed, {"concurrency": 3})
         assert fixed.options.concurrency == 3
-        assert fixed.world == free.world
+        assert fixed.simulation == free.simulation
         assert fixed.schedule == free.schedule
 
 
 def test_seeds_switch_features_off_as_well_as_on() -> None:
-    plans = [draw_plan(seed, {}) for seed in range(200)]
+    plans = [sample_plan(seed, {}) for seed in range(200)]
     assert {plan.options.nodes for plan in plans} == {3, 4, 5, 6, 7}
     assert {len(plan.options.faults) for plan in plans} >= {0, 1, 4}
-    everything = {*SIMULATED.routine()} - {"calls"} | {*variants_of("calls")}
+    everything = {*SIMULATED_FAULTS.default_kinds()} - {"calls"} | {*variants_of("calls")}
     everything.remove("disk:quota")  # A simulated disk has no files, so that is its disk:full.
     everything -= {"clock-cut", "pause-cut"}  # Each is only two of the others at once.
     assert everything in [{*plan.options.faults} for plan in plans]
-    assert {"snapshot_entries_max" in plan.world.node for plan in plans} == {True, False}
-    assert {plan.world.network.weather.is_fair for plan in plans} == {True, False}
+    assert {"snapshot_entries_max" in plan.simulation.node for plan in plans} == {True, False}
+    assert {plan.simulation.network.link_noise.is_zero for plan in plans} == {True, False}
 
 
 def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
     # Some plans must still be demanding, with small batches, slow disks and short time-outs.
-    plans = [draw_plan(seed, {}) for seed in range(200)]
+    plans = [sample_plan(seed, {}) for seed in range(200)]
     for plan in plans:
-        network, entries = plan.world.network, plan.world.node["entries_max"]
+        network, entries = plan.simulation.network, plan.simulation.node["entries_max"]
         mean_ns = network.latency_max_ns * (1 + network.jitter / 3)
         assert isinstance(entries, int)
         assert entries / (2 * mean_ns / 1e9) >= plan.options.rate_hz
         assert plan.options.operation_timeout_ms >= 8 * mean_ns / 1e6 - 1
-    assert {plan.world.node["entries_max"] for plan in plans} >= {1, 2, 256}
-    assert {plan.world.disk.hiccup for plan in plans} == {0.0, 0.001, 0.01}
+    assert {plan.simulation.node["entries_max"] for plan in plans} >= {1, 2, 256}
+    assert {plan.simulation.disk.hiccup for plan in plans} == {0.0, 0.001, 0.01}
     assert min(plan.options.operation_timeout_ms for plan in plans) == 500
 
 
 def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_enough_now() -> None:
     # With this seed, replacing a node used to last until the end of the run: a partition blocked
     # the replacement, and was due to be undone only after it.
-    plan = draw_plan(400151, {})
+    plan = sample_plan(400151, {})
     assert {"membership:replace", "partition"} <= set(plan.options.faults)
     assert plan.options.at_once != 1
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
@@ -108,9 +108,9 @@ def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
     # before the first fault is certain to be free of faults.
     waiting = 0
     for seed in range(200):
-        plan = draw_plan(seed, {})
+        plan = sample_plan(seed, {})
         options, steps = plan.options, plan.schedule.steps
-        election_s = int(plan.world.node["election_timeout_max_ns"] or 0) / 1e9
+        election_s = int(plan.simulation.node["election_timeout_max_ns"] or 0) / 1e9
         ended_s, peaces_s = 0.0, []
         for step in steps:
             peaces_s.append(step.at_ns / 1e9 - ended_s - election_s)
@@ -121,14 +121,14 @@ def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
         else:
             peaces_s.append(options.time_s - ended_s - election_s)
         calls = options.rate_hz * sum(max(0.0, peace_s) for peace_s in peaces_s)
-        assert calls >= CALLS_WANTED, f"seed {seed}"
+        assert calls >= FAULT_FREE_CALLS_MIN, f"seed {seed}"
     assert waiting > 10
 
 
 def test_correct_nodes_pass_whatever_a_seed_draws_and_faults_do_occur(depth: int) -> None:
     kinds = set()
     for seed in range(5 * depth):
-        simulated = simulate(draw_plan(seed, {"time_s": 10.0, "rate_hz": 50.0}))
+        simulated = simulate(sample_plan(seed, {"time_s": 10.0, "rate_hz": 50.0}))
         assert isinstance(simulated.verdict(Budget()), Valid), f"seed {seed}"
         kinds |= {e.kind for e in simulated.events if isinstance(e, FaultBegan)}
     assert len(kinds) > 5, kinds
@@ -138,7 +138,7 @@ def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(dept
     given = {"workload": "register", "faults": ("membership", "kill"), "time_s": 10.0}
     removed = added = valid = 0
     for seed in range(5 * depth):
-        simulated = simulate(draw_plan(seed, given))
+        simulated = simulate(sample_plan(seed, given))
         verdict = simulated.verdict(Budget())
         assert not isinstance(verdict, Invalid), f"seed {seed}"
         valid += isinstance(verdict, Valid)
@@ -154,7 +154,7 @@ def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(dept
 def test_a_cluster_without_a_majority_never_settles_and_says_who_lacks_what() -> None:
     # A bug keeps every node from leading. The run must not pass just because it broke no safety
     # rule.
-    simulated = simulate(draw_plan(1, {"nodes": 3, "time_s": 5.0, "faults": ()}), NOBODY_LEADS)
+    simulated = simulate(sample_plan(1, {"nodes": 3, "time_s": 5.0, "faults": ()}), NOBODY_LEADS)
     (settled,) = (event for event in simulated.events if isinstance(event, Settled))
     assert not settled.settled
     assert "no node leads" in settled.detail

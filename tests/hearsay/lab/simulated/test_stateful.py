@@ -14,20 +14,20 @@ from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
 from tests.nemesis.any_fault import faults
 from tests.system_under_test.gossip_raft.simulation.strategies import world_options
 
 STEPS_MAX: Final = 12
-CALM: Final = WorldOptions(
+CALM: Final = ClusterOptions(
     node={"election_timeout_min_ns": 300_000_000, "election_timeout_max_ns": 600_000_000}
 )
 
 
 class AnyCluster(ClusterMachine):
     @initialize(world=world_options(), seed=st.integers(0, 2**16))
-    def begin(self, world: WorldOptions, seed: int) -> None:
+    def begin(self, world: ClusterOptions, seed: int) -> None:
         self._begin(world, seed)
 
     @rule(fault=faults(NAMED), seed=st.integers(0, 2**16))

@@ -18,7 +18,7 @@ from hearsay.nemesis.disks.power.supply import PowerSupply
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.call import SystemCall
-from hearsay.nemesis.supervisor.handler import Answer, Decision, Handler
+from hearsay.nemesis.supervisor.handler import Decision, Handler, SyscallResult
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import ROOT, TIMEOUT_S
 from tests.supervised import require_supervisor
@@ -62,7 +62,7 @@ def libc():
 class Answering:
     """Answers some calls in place of the kernel."""
 
-    def __init__(self, answer: Answer, *names: str) -> None:
+    def __init__(self, answer: SyscallResult, *names: str) -> None:
         self.traps, self._answer = tuple(map(Trap, names)), answer
 
     def handle(self, call: SystemCall) -> Decision:
@@ -89,7 +89,7 @@ class Machine:
     def running(self, *command: str) -> Iterator[subprocess.Popen[bytes]]:
         """Begin one life of the node; kill it at the end."""
         require_supervisor()
-        self.supply.wake()
+        self.supply.on_start()
         channel = self.supervisor.channel
         submission = (str(ROOT), str(channel), self.supervisor.filter.hex())
         process = subprocess.Popen(
@@ -104,7 +104,7 @@ class Machine:
                 yield process
             finally:
                 process.kill()
-        self.supply.rest()
+        self.supply.on_stop()
 
     def execute(self, *command: str) -> None:
         with self.running(*command) as process:
@@ -134,7 +134,9 @@ def machine_in(parent: Path, *before: Handler, **settings: Any) -> Iterator[Mach
     failures: list[Exception] = []
     supply = PowerSupply(directory, Files(**settings), syncs_fail=True)
     disk = FaultyDisk(directory, [FailingSync()], supply.fail_sync)
-    lazy = Answering(Answer(), "sync", "syncfs")  # The kernel would write out all of our cache.
+    lazy = Answering(
+        SyscallResult(), "sync", "syncfs"
+    )  # The kernel would write out all of our cache.
     supervisor = Supervisor("n0", (*before, disk, supply, lazy), failures.append)
     try:
         yield Machine(directory, supply, disk, supervisor)

@@ -25,7 +25,7 @@ class Log:
         self.now, self.path = 0.0, directory / "log"
         self.path.touch()
         self.cache = PageCache(directory, lambda _: True, lambda: self.now, loses_entries=False)
-        self.cache.wake(EPOCH)
+        self.cache.on_start(EPOCH)
 
     def open(self) -> None:
         self.cache.open(self.path, creates=False)
@@ -33,14 +33,14 @@ class Log:
     def fall_behind(self) -> None:
         self.open()
         inode = inode_of(self.path.stat())
-        while not self.cache.is_behind(inode):
-            self.cache.sync([inode], at_any_cost=False)
+        while not self.cache.is_stale(inode):
+            self.cache.sync([inode], force=False)
         self.path.write_bytes(b"synced")
-        self.cache.sync([inode], at_any_cost=False)
+        self.cache.sync([inode], force=False)
 
     def write_and_lose(self) -> str:
         self.path.write_bytes(b"synced, and more")
-        return self.cache.lose(False, random.Random(1)).words
+        return self.cache.discard_unsynced(False, random.Random(1)).description
 
 
 @pytest.fixture
@@ -67,7 +67,7 @@ def test_a_copy_catches_up_later(log: Log) -> None:
 
 def test_a_copy_catches_up_when_the_power_fails(log: Log) -> None:
     log.fall_behind()
-    log.cache.catch_up(at_any_cost=True)
+    log.cache.catch_up(force=True)
     log.write_and_lose()
     assert log.path.read_bytes() == b"synced"
 

@@ -14,9 +14,9 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.faults.disk import LosePower
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.supervisor.probe import obstacle
+from hearsay.nemesis.supervisor.probe import unsupported_reason
 from hearsay.nemesis.target import All
 from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in
@@ -27,13 +27,13 @@ from tests.system_under_test.sets_on_disk import system as on_disk
 
 pytestmark = pytest.mark.deep
 
-OUTAGE = LosePower(All())
+OUTAGE = PowerLoss(All())
 
 
 @pytest.fixture(autouse=True)
 def _supervisor() -> None:
-    if (why := obstacle()) is not None:
-        pytest.skip(why)
+    if (reason := unsupported_reason()) is not None:
+        pytest.skip(reason)
 
 
 @pytest.mark.live
@@ -43,8 +43,8 @@ async def test_all_nodes_lose_what_they_had_not_synced_before_a_kill(tmp_path: P
         await system.nodes.start(NodeId("n0"))
         assert await system.read(0) == tuple(ELEMENTS)
         lost = await inject(OUTAGE, system.parts, random.Random(1))
-        said = (f"{node} lost 2 of 2 unsynced sectors of sets.log" for node in system.names)
-        assert lost.detail == "; ".join(said)
+        message = (f"{node} lost 2 of 2 unsynced sectors of sets.log" for node in system.names)
+        assert lost.detail == "; ".join(message)
         await undo(lost, system.parts)
         assert await system.read(0) == await system.read(1) == ()
 
@@ -69,7 +69,7 @@ async def test_what_setup_has_stored_is_durable_at_start(
 
 def test_a_schedule_chooses_what_survives() -> None:
     text = '[[fault]]\nat = 1\nkind = "power"\ntarget = "all"\ntorn = "sectors"'
-    assert toml_schedule.read(text, [NodeId("n0")]).steps[0].fault == LosePower(All(), "sectors")
+    assert toml_schedule.read(text, [NodeId("n0")]).steps[0].fault == PowerLoss(All(), "sectors")
     with pytest.raises(MalformedSchedule, match="5: torn: "):
         toml_schedule.read(text.replace("sectors", "half"), [NodeId("n0")])
 

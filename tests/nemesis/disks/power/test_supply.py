@@ -15,7 +15,7 @@ from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.call import SystemCall
-from hearsay.nemesis.supervisor.handler import Answer
+from hearsay.nemesis.supervisor.handler import SyscallResult
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
 
@@ -149,7 +149,7 @@ def test_exactly_what_was_synced_survives(machine: Machine, pattern: str) -> Non
 @pytest.mark.parametrize("sync", ["sync()", "libc().syncfs(f)"])
 def test_a_sync_of_everything_counts_for_many_files(machine: Machine, sync: str) -> None:
     machine.run(f"for n in range(50): f = new(str(n), b'A')\n{sync}; write(f, b'x')")
-    assert machine.cut().words == "n0 lost 1 of 1 unsynced sectors of 49"
+    assert machine.cut().description == "n0 lost 1 of 1 unsynced sectors of 49"
     assert set(machine.files().values()) == {b"A", b"old"}
 
 
@@ -232,7 +232,7 @@ def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it
     with machine.running(*python(f"{start}\nwrite(1, b'.'); read(0, 1)\n{work}")) as process:
         assert process.stdout is not None
         process.stdout.read(1)
-        machine.supply.serve()
+        machine.supply.on_serving()
         now, probe = utc_now().timestamp(), machine.directory.with_name("probe")
         eventually(lambda: probe.write_text("x") > 0 and probe.stat().st_mtime > now)  # It lags.
         process.communicate()
@@ -292,7 +292,7 @@ def test_a_file_keeps_its_holes_its_mode_and_its_owner(machine: Machine) -> None
     )
     path = machine.directory / "a"
     before = path.stat()
-    assert machine.cut().words == "n0 lost 1 of 1 unsynced sectors of a"
+    assert machine.cut().description == "n0 lost 1 of 1 unsynced sectors of a"
     after = path.stat()
     assert after[:7] == before[:7]
     assert after.st_blocks < 100
@@ -309,7 +309,7 @@ def test_no_sync_returns_while_the_power_fails(machine: Machine) -> None:
         assert process.stdin is not None
         assert process.stdout is not None
         process.stdout.read(1)
-        machine.supply.fail()
+        machine.supply.stall_syncs()
         process.stdin.close()
         eventually(lambda: machine.holds_a_call or process.poll() is not None)
     assert process.returncode != 7
@@ -318,7 +318,7 @@ def test_no_sync_returns_while_the_power_fails(machine: Machine) -> None:
 
 
 def test_a_sync_that_fails_makes_nothing_durable(tmp_path: Path) -> None:
-    with machine_in(tmp_path, Answering(Answer(errno.EIO), "fdatasync")) as machine:
+    with machine_in(tmp_path, Answering(SyscallResult(errno.EIO), "fdatasync")) as machine:
         machine.run("assert libc().fdatasync(new('a', b'x')) == -1")
         machine.cut()
         assert machine.files()["a"] == b""
@@ -362,11 +362,11 @@ def test_nothing_is_lost_if_a_process_hides_its_syncs(
     def forbid(_: SystemCall) -> None:
         raise PermissionError
 
-    monkeypatch.setattr(SystemCall, "status", forbid)
+    monkeypatch.setattr(SystemCall, "fstat", forbid)
     machine.run("synced('a', b'A')")
     did = machine.cut()
     assert (did.effect, machine.files()["a"]) == (False, b"A")
-    assert "does not let Hearsay see" in did.words
+    assert "does not let Hearsay see" in did.description
 
 
 def test_nothing_is_left_behind(tmp_path: Path) -> None:
@@ -419,7 +419,7 @@ def test_a_file_that_comes_back_has_its_mode_and_entries_by_others_stay(tmp_path
         machine.run("mkdir('d', 0o700); synced('d/a', b'A', 0o400); sync(); unlink('d/a')")
         (machine.directory / "config").touch()
         machine.run("rmdir('d')")
-        assert machine.cut().words.startswith("n0 lost the changes to the names d, d/a")
+        assert machine.cut().description.startswith("n0 lost the changes to the names d, d/a")
         modes = [(machine.directory / name).stat().st_mode & 0o777 for name in ("d", "d/a")]
         assert modes == [0o700, 0o400]
         assert "config" in machine.files()

@@ -31,7 +31,7 @@ from hearsay.judging.asked import checkers_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.databases.maelstrom import Client, Maelstrom
 from hearsay.system_under_test.maelstrom import AnswerBody
@@ -113,7 +113,7 @@ def test_one_malformed_answer_makes_a_run_invalid(is_malformed: bool, kind: type
 
 def options_of(workload: str, **typed: object) -> RunOptions:
     given = with_defaults({"system": "maelstrom", "workload": workload, **typed})
-    return RunOptions(seed=1, **read_options(given))
+    return RunOptions(seed=1, **parse_options(given))
 
 
 def found(options: RunOptions, text: str) -> set[str]:

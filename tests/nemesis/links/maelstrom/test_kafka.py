@@ -9,7 +9,7 @@ import pytest
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
 from hearsay.planning.defaults import with_defaults
-from hearsay.runs.parsing import read_options
+from hearsay.runs.parsing import parse_options
 from hearsay.system_under_test.databases.maelstrom import Client
 from hearsay.system_under_test.maelstrom import AnswerBody
 
@@ -79,6 +79,6 @@ def test_malformed_answer_is_named(call: Txn, field: str, value: object) -> None
 def test_only_a_system_that_says_so_gets_commits(
     typed: dict[str, Any], offsets: str | None, calls_per_client: int | None
 ) -> None:
-    given = read_options(with_defaults({"system": "maelstrom", "workload": "kafka", **typed}))
+    given = parse_options(with_defaults({"system": "maelstrom", "workload": "kafka", **typed}))
     options = given.get("workload_options", {})
     assert (options.get("offsets"), options.get("reconnect-ops")) == (offsets, calls_per_client)

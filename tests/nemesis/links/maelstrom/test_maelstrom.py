@@ -52,10 +52,10 @@ async def wait_for(system: LiveSystem, *messages: list[int]) -> None:
                 pass
 
 
-async def call(system: LiveSystem, node: int, asked: Call) -> Outcome:
+async def call(system: LiveSystem, node: int, requested: Call) -> Outcome:
     client = system.client(PROCESS, node)
     try:
-        return await client.call(asked)
+        return await client.call(requested)
     finally:
         await client.close()
 
@@ -126,4 +126,4 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
         assert outcome.reason.startswith("n0 answered 'read' with {")
         assert outcome.reason.endswith("but it lacks the field 'value'")
         await client.close()
-        assert system.guarded.wrong is None, "the client is right"
+        assert system.guarded.user_error is None, "the client is right"

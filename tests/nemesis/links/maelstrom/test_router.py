@@ -127,8 +127,8 @@ async def test_service_answers_the_src_and_names_a_missing_field(tmp_path: Path)
         cluster.send("n0", "lin-kv", src="c1", type="write", key=1, msg_id=7)
         answer = await cluster.next()
     assert (answer.src, answer.dest) == ("lin-kv", "c1")
-    said = "the request lacks the field 'value'"
-    assert answer.fields == {"type": "error", "code": 12, "text": said, "in_reply_to": 7}
+    message = "the request lacks the field 'value'"
+    assert answer.fields == {"type": "error", "code": 12, "text": message, "in_reply_to": 7}
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ import pytest
 from hearsay.base.wall_clock import RunClock
 from hearsay.nemesis.links.maelstrom import station
 from hearsay.nemesis.links.maelstrom.line_stream import LineStream
-from hearsay.nemesis.links.maelstrom.network import Stations
+from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.maelstrom.router import message_of
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.processes.child import ChildProcess
@@ -29,7 +29,7 @@ class Played:
 
     paused = False
 
-    def __init__(self, stations: Stations) -> None:
+    def __init__(self, stations: StdioNetwork) -> None:
         self.stations = stations
         self.notes: list[str] = []
         self.offence: asyncio.Future[str] = asyncio.Future()
@@ -65,7 +65,9 @@ class Played:
 @contextmanager
 def played() -> Iterator[Played]:
     network, rng, nowhere = MaelstromNetwork(), random.Random(1), Path(os.devnull)
-    stations = Stations(network, ("n0", "n1"), "broadcast", rng, clock=RunClock(), record=nowhere)
+    stations = StdioNetwork(
+        network, ("n0", "n1"), "broadcast", rng, clock=RunClock(), messages_path=nowhere
+    )
     with closing(stations):
         yield Played(stations)
 
@@ -116,8 +118,8 @@ async def test_wrong_answer_to_init_is_quoted(answer: dict[str, Any]) -> None:
 
 
 async def test_silent_node_is_told_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(station, "GREETING_MAX_S", 0)
-    monkeypatch.setattr(station, "GREETING_MAX_S_PER_NODE", 0)
+    monkeypatch.setattr(station, "HANDSHAKE_TIMEOUT_S", 0)
+    monkeypatch.setattr(station, "HANDSHAKE_TIMEOUT_PER_NODE_S", 0)
     with played() as node, node.life():
         offence = await asyncio.wait_for(node.offence, PATIENCE_S)
     assert offence.startswith("did not answer init")

@@ -125,7 +125,7 @@ class Cluster:
     """Fake nodes behind a proxy layer, for tests that open connections and send bytes."""
 
     def __init__(self, nodes: Sequence[str], *, has_lines: bool = False) -> None:
-        self.layer = ProxyLayer(nodes, random.Random(1), has_lines=has_lines)
+        self.layer = ProxyLayer(nodes, random.Random(1), is_line_based=has_lines)
         self.servers = {node: Server() for node in nodes}
         self._nears: list[Peer] = []
         self._bystanders: tuple[ProxyLayer, Server, Peer, Peer] | None = None

@@ -46,7 +46,9 @@ async def test_a_dropped_request_is_not_executed() -> None:
         assert await server.code_of(b"x", "Lost", SHORT_S) == "DEADLINE_EXCEEDED"
         assert await server.ask(b"y") == b"re: y"
         assert server.asked == [("Ask", b"y")]
-        assert "dropped 1 request on 1 link" in (await server.layer.lift([THERE], dropped)).words
+        assert (
+            "dropped 1 request on 1 link" in (await server.layer.lift([THERE], dropped)).description
+        )
         assert await server.ask(b"z", "Lost") == b"re: z"
 
 
@@ -64,7 +66,7 @@ async def test_a_dropped_reply_is_of_a_call_that_was_executed() -> None:
         await server.layer.impose([THERE], silent)
         assert await server.code_of(b"x" * 100_000, timeout_s=SHORT_S) == "DEADLINE_EXCEEDED"
         assert server.asked == [("Ask", b"x" * 100_000)]
-        assert "dropped 1 reply on 1 link" in (await server.layer.lift([THERE], silent)).words
+        assert "dropped 1 reply on 1 link" in (await server.layer.lift([THERE], silent)).description
         assert await server.ask(b"y") == b"re: y"
 
 
@@ -76,7 +78,9 @@ async def test_a_repeated_request_arrives_twice_and_is_answered_once(size: int) 
         assert await server.ask(b"x" * size) == b"re: " + b"x" * size
         await server.has_heard(2)
         assert server.asked == [("Ask", b"x" * size)] * 2
-        assert "repeated 1 request on 1 link" in (await server.layer.lift([THERE], twice)).words
+        assert (
+            "repeated 1 request on 1 link" in (await server.layer.lift([THERE], twice)).description
+        )
         assert await server.ask(b"y") == b"re: y"
         assert len(server.asked) == 3
 
@@ -85,12 +89,12 @@ async def test_a_delayed_request_comes_when_the_delay_is_lifted() -> None:
     async with callee() as server:
         late = RpcFault(RpcFaultKind.DELAY, methods=("Late",), latency_ns=HOUR)
         await server.layer.impose([THERE], late)
-        asked = asyncio.ensure_future(server.ask(b"x", "Late"))
+        requested = asyncio.ensure_future(server.ask(b"x", "Late"))
         assert await server.ask(b"y") == b"re: y"
-        assert not asked.done()
+        assert not requested.done()
         assert server.asked == [("Ask", b"y")]
-        assert "delayed 1 request on 1 link" in (await server.layer.lift([THERE], late)).words
-        assert await asked == b"re: x"
+        assert "delayed 1 request on 1 link" in (await server.layer.lift([THERE], late)).description
+        assert await requested == b"re: x"
 
 
 async def test_a_delayed_request_comes_by_itself() -> None:
@@ -104,7 +108,7 @@ async def test_a_request_is_overtaken_by_the_next() -> None:
     async with callee() as server:
         await server.layer.impose([THERE], RpcFault(RpcFaultKind.REORDER, methods=("First",)))
         first = asyncio.ensure_future(server.ask(b"1", "First"))
-        await server.until(lambda: server.layer.counts(THERE).requests_overtaken == 1)
+        await server.until(lambda: server.layer.counts(THERE).requests_reordered == 1)
         await server.ask(b"2", "Second")
         assert await first == b"re: 1"
         assert server.asked == [("Second", b"2"), ("First", b"1")]
@@ -117,7 +121,9 @@ async def test_a_call_fails_with_the_status_that_was_asked_for() -> None:
         for size in (1, 3 << 20):
             assert await server.code_of(bytes(size)) == "RESOURCE_EXHAUSTED"
         assert server.asked == []
-        assert "failed 2 requests on 1 link" in (await server.layer.lift([THERE], failing)).words
+        assert (
+            "failed 2 requests on 1 link" in (await server.layer.lift([THERE], failing)).description
+        )
         assert await server.ask(b"y") == b"re: y"
 
 
@@ -155,11 +161,11 @@ async def test_delayed_call_never_arrives_after_a_cut() -> None:
     async with callee() as server:
         late = RpcFault(RpcFaultKind.DELAY, methods=("Late",), latency_ns=HOUR)
         await server.layer.impose([THERE], late)
-        asked = asyncio.ensure_future(server.code_of(b"x", "Late"))
+        requested = asyncio.ensure_future(server.code_of(b"x", "Late"))
         await server.until(lambda: server.layer.counts(THERE).requests_delayed == 1)
         await server.layer.impose([THERE, BACK], Cut())
         assert "broke 1 connection" in await server.layer.heal()
-        assert await asked == "UNAVAILABLE"
+        assert await requested == "UNAVAILABLE"
         # The client may need a moment to notice that its connection is gone.
         while await server.code_of(b"z") == "UNAVAILABLE":
             pass

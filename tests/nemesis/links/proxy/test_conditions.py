@@ -17,19 +17,19 @@ from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Distribution,
     Flapping,
     HalfOpen,
     Refusing,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.proxy.control import MAIN
+from hearsay.nemesis.links.proxy.control import DEFAULT_SERVICE
 from tests.nemesis.links.proxy.cluster import Cluster, Peer
 from tests.nemesis.links.proxy.test_control import works
 
@@ -60,8 +60,8 @@ async def test_refusing_breaks_what_the_source_opened_and_refuses_more(cluster: 
     await is_refused(cluster)
     await passes(other_near, other_far)
     await passes(other_far, other_near)
-    said = (await cluster.layer.lift([AB], Refusing())).words
-    assert said == "refused 1 connection on 1 link, broke 1 connection on 1 link"
+    message = (await cluster.layer.lift([AB], Refusing())).description
+    assert message == "refused 1 connection on 1 link, broke 1 connection on 1 link"
     await works(cluster, "a", "b")
 
 
@@ -69,15 +69,15 @@ async def test_a_crowded_target_keeps_the_oldest_connections_and_refuses_more(
     cluster: Cluster,
 ) -> None:
     kept, broken = await cluster.connect("a", "b"), await cluster.connect("a", "b")
-    await cluster.layer.impose([AB], Crowded(1))
+    await cluster.layer.impose([AB], ConnectionLimit(1))
     await broken[0].is_reset()
     await passes(*kept)
     await is_refused(cluster)
     kept[0].break_off()
     await kept[1].until(lambda peer: peer.lost)
     await works(cluster, "a", "b")
-    said = (await cluster.layer.lift([AB], Crowded(1))).words
-    assert said == "refused 1 connection on 1 link, broke 1 connection on 1 link"
+    message = (await cluster.layer.lift([AB], ConnectionLimit(1))).description
+    assert message == "refused 1 connection on 1 link, broke 1 connection on 1 link"
     await works(cluster, "a", "b")
     await works(cluster, "a", "b")
 
@@ -114,7 +114,7 @@ async def test_a_narrow_link_passes_so_many_bytes_a_second_of_all_connections(
     await pairs[0][0].hears(back)
     assert (
         "delayed 300,000 bytes on 1 link"
-        in (await cluster.layer.lift([AB], Throttled(1_000_000))).words
+        in (await cluster.layer.lift([AB], Throttled(1_000_000))).description
     )
     await passes(*pairs[0])
 
@@ -125,7 +125,9 @@ async def test_a_splitting_link_delivers_a_beginning_first_and_then_all(cluster:
     near.send(b"one message")
     await far.until(lambda peer: bool(peer.received))
     assert len(far.received) < len(b"one message")
-    assert (await cluster.layer.lift([AB], Splitting(HOUR))).words == "split 1 message on 1 link"
+    assert (
+        await cluster.layer.lift([AB], Splitting(HOUR))
+    ).description == "split 1 message on 1 link"
     await far.hears(b"one message")
 
 
@@ -135,13 +137,13 @@ async def test_a_severing_link_ends_a_connection_within_a_message(
 ) -> None:
     ends = await cluster.connect("a", "b")
     sender, receiver = ends if link == AB else ends[::-1]
-    await cluster.layer.impose([link], Severing(1))
+    await cluster.layer.impose([link], ConnectionCut(1))
     sender.send(b"one message")
     await sender.is_reset()
     await receiver.until(lambda peer: peer.ended)
     assert receiver.received
     assert b"one messag".startswith(receiver.received)
-    assert (await cluster.layer.lift([link], Severing(1))).effect
+    assert (await cluster.layer.lift([link], ConnectionCut(1))).effect
     await works(cluster, "a", "b")
 
 
@@ -151,7 +153,7 @@ async def test_a_narrow_link_does_not_let_much_in_either(cluster: Cluster) -> No
     near.send(bytes(1 << 25))
     await cluster.until(lambda: cluster.layer.counts(AB).bytes_delayed > 0)
     await cluster.settle()
-    assert cluster.layer._proxies[AB, MAIN].held_bytes <= 2_000
+    assert cluster.layer._proxies[AB, DEFAULT_SERVICE].held_bytes <= 2_000
     assert near.transport.get_write_buffer_size() > 0
 
 
@@ -167,8 +169,10 @@ async def test_the_source_of_a_half_open_connection_does_not_learn_that_it_is_ov
     await cluster.until(lambda: cluster.layer.counts(AB).bytes_dropped == 14)
     assert at_a.untouched
     await works(cluster, "a", "b")
-    said = (await cluster.layer.lift([AB], HalfOpen())).words
-    assert said.startswith("dropped 14 bytes on 1 link, closed one side of 1 connection on 1 link")
+    message = (await cluster.layer.lift([AB], HalfOpen())).description
+    assert message.startswith(
+        "dropped 14 bytes on 1 link, closed one side of 1 connection on 1 link"
+    )
     await at_a.is_reset()
     await works(cluster, "a", "b")
 
@@ -181,7 +185,7 @@ async def test_an_end_is_heard_late_and_what_was_said_before_in_time(
     await cluster.layer.impose([AB], SlowClose(HOUR))
     await passes(near, far)
     near.transport.write_eof() if how == "close" else near.break_off()
-    await cluster.until(lambda: cluster.layer.counts(AB).ends_delayed == 1)
+    await cluster.until(lambda: cluster.layer.counts(AB).closes_delayed == 1)
     await cluster.settle()
     assert not far.ended
     assert not far.lost
@@ -196,18 +200,18 @@ async def test_a_flapping_link_is_cut_and_whole_by_turns(cluster: Cluster) -> No
     near, far = await cluster.connect("a", "b")
     await cluster.layer.impose([AB], flapping)
     await passes(near, far)
-    gate = cluster.layer._gates[AB]
+    gate = cluster.layer._states[AB]
     for _ in range(2):
         await cluster.until(lambda: gate.cut)
         swallowed = await cluster.dial("a", "b")
         swallowed.send(b"anybody?")
         await swallowed.is_reset()
     await cluster.until(lambda: gate.cut)
-    assert "dropped" in (await cluster.layer.lift([AB], flapping)).words
+    assert "dropped" in (await cluster.layer.lift([AB], flapping)).description
     assert not gate.cut
     await works(cluster, "a", "b")
     await cluster.settle()
-    assert cluster.layer._imposed == []
+    assert cluster.layer._active == []
 
 
 async def test_conditions_on_one_link_are_lifted_one_by_one(cluster: Cluster) -> None:
@@ -216,7 +220,7 @@ async def test_conditions_on_one_link_are_lifted_one_by_one(cluster: Cluster) ->
     await cluster.layer.impose([AB, BA], CUT)
     await cluster.layer.impose([AB], Slow(HOUR))
     near.send(b"lost")
-    assert "dropped 4 bytes" in (await cluster.layer.lift([AB], CUT)).words
+    assert "dropped 4 bytes" in (await cluster.layer.lift([AB], CUT)).description
     await cluster.settle()
     assert near.untouched
     assert far.untouched
@@ -250,7 +254,7 @@ HEALABLE: tuple[Condition, ...] = (
     Throttled(1),
     HalfOpen(),
     SlowClose(HOUR),
-    Crowded(1),
+    ConnectionLimit(1),
     Flapping(HOUR),
 )
 
@@ -263,7 +267,7 @@ async def test_healing_all_lifts_every_condition(cluster: Cluster, condition: Co
     for source in ("a", CLIENTS):
         await works(cluster, source, "b")
         await works(cluster, source, "b")
-    assert cluster.layer._imposed == []
+    assert cluster.layer._active == []
 
 
 DIES = """

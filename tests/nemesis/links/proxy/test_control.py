@@ -13,7 +13,7 @@ from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut, Slow
-from hearsay.nemesis.links.proxy.control import MAIN, ProxyLayer
+from hearsay.nemesis.links.proxy.control import DEFAULT_SERVICE, ProxyLayer
 from tests.nemesis.links.proxy.cluster import Cluster, Peer
 
 AB, BA = Link("a", "b"), Link("b", "a")
@@ -156,7 +156,7 @@ async def test_the_death_of_a_slow_reader_behind_a_cut_is_silent_to_its_sender(
     near, far = await cluster.connect("a", "b")
     far.transport.pause_reading()
     near.send(b"x" * (32 * MEBIBYTE))
-    proxy = cluster.layer._proxies[AB, MAIN]
+    proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
     await cluster.until(lambda: proxy.held_bytes >= MEBIBYTE // 4)
     await cluster.layer.impose([BA], CUT)
     far.break_off()
@@ -208,7 +208,7 @@ async def test_cut_loses_buffered_bytes(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     far.transport.pause_reading()
     near.send(b"x" * (32 * MEBIBYTE))
-    proxy = cluster.layer._proxies[AB, MAIN]
+    proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
     await cluster.until(lambda: proxy.held_bytes > 0)
     await cluster.layer.impose([AB], CUT)
     passed = cluster.layer.counts(AB).bytes_passed
@@ -319,7 +319,7 @@ async def test_a_delay_bounds_what_is_held(cluster: Cluster) -> None:
     await cluster.layer.impose([AB], Slow(HOUR))
     data = random.Random(5).randbytes(32 * MEBIBYTE)
     near.send(data)
-    proxy = cluster.layer._proxies[AB, MAIN]
+    proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
     await cluster.until(lambda: proxy.held_bytes >= MEBIBYTE // 4)
     await cluster.settle()
     assert proxy.held_bytes < MEBIBYTE

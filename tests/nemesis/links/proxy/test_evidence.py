@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import asdict
 
 from hearsay.base.names import Nanos
-from hearsay.nemesis.evidence import UNMET
+from hearsay.nemesis.evidence import NO_TRAFFIC
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionLimit,
     Cut,
     Flapping,
     HalfOpen,
@@ -32,22 +32,22 @@ QUIET = LinkCounts(bytes_passed=812, connections_opened=3)
     ("condition", "did"),
     [
         (Cut(), LinkCounts(bytes_dropped=1)),
-        (Cut(), LinkCounts(connections_unheard=1)),
+        (Cut(), LinkCounts(connections_ignored=1)),
         (Flapping(NANOS), LinkCounts(bytes_dropped=1)),
         (Refusing(), LinkCounts(connections_refused=1)),
         (Refusing(), LinkCounts(connections_broken=1)),
-        (Crowded(1), LinkCounts(connections_refused=1)),
+        (ConnectionLimit(1), LinkCounts(connections_refused=1)),
         (Slow(NANOS), LinkCounts(bytes_delayed=1)),
         (Throttled(5), LinkCounts(bytes_delayed=1)),
-        (HalfOpen(), LinkCounts(connections_deserted=1)),
-        (SlowClose(NANOS), LinkCounts(ends_delayed=1)),
+        (HalfOpen(), LinkCounts(connections_half_open=1)),
+        (SlowClose(NANOS), LinkCounts(closes_delayed=1)),
         (Lossy(loss=0.5), LinkCounts(requests_dropped=1)),
         (Lossy(straggling=0.5), LinkCounts(replies_delayed=1)),
         (RpcFault(RpcFaultKind.DROP_REQUEST), LinkCounts(requests_dropped=1)),
         (RpcFault(RpcFaultKind.DROP_REPLY), LinkCounts(replies_dropped=1)),
         (RpcFault(RpcFaultKind.DUPLICATE), LinkCounts(requests_repeated=1)),
         (RpcFault(RpcFaultKind.DELAY), LinkCounts(requests_delayed=1)),
-        (RpcFault(RpcFaultKind.REORDER), LinkCounts(requests_overtaken=1)),
+        (RpcFault(RpcFaultKind.REORDER), LinkCounts(requests_reordered=1)),
         (RpcFault(RpcFaultKind.FAIL), LinkCounts(requests_failed=1)),
     ],
     ids=str,
@@ -56,8 +56,8 @@ def test_a_condition_took_effect_if_what_it_does_was_done(
     condition: Condition, did: LinkCounts
 ) -> None:
     assert evidence_of(condition, [asdict(QUIET), asdict(did)]).effect
-    assert evidence_of(condition, [asdict(QUIET)]) == UNMET
+    assert evidence_of(condition, [asdict(QUIET)]) == NO_TRAFFIC
 
 
 def test_a_condition_without_effect_does_not_tell_what_other_faults_did() -> None:
-    assert evidence_of(SlowClose(NANOS), [{"bytes_dropped": 61}]) == UNMET
+    assert evidence_of(SlowClose(NANOS), [{"bytes_dropped": 61}]) == NO_TRAFFIC

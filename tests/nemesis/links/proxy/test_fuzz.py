@@ -17,7 +17,8 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionCut,
+    ConnectionLimit,
     Cut,
     Flapping,
     HalfOpen,
@@ -25,7 +26,6 @@ from hearsay.nemesis.links.conditions import (
     Refusing,
     RpcFault,
     RpcFaultKind,
-    Severing,
     Slow,
     SlowClose,
     Splitting,
@@ -49,8 +49,8 @@ HARSH: Sequence[Condition] = (
     Cut(),
     Refusing(),
     HalfOpen(),
-    Crowded(2),
-    Severing(0.2),
+    ConnectionLimit(2),
+    ConnectionCut(0.2),
     Flapping(Nanos(2 * MS)),
 )
 

@@ -6,16 +6,16 @@ import random
 
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Lossy
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.proxy.lines import LineRelay
 
 
-def relay(*lossy: Lossy) -> tuple[LineRelay, Gate]:
-    """Return a relay for a connection from a to b, and its ``Gate`` for that direction.
+def relay(*lossy: Lossy) -> tuple[LineRelay, LinkState]:
+    """Return a relay for a connection from a to b, and its ``LinkState`` for that direction.
 
     The ``lossy`` conditions (random loss, repetition and delay) apply only from a to b.
     """
-    there, back = (Gate(Link(*way), random.Random(1)) for way in (("a", "b"), ("b", "a")))
+    there, back = (LinkState(Link(*way), random.Random(1)) for way in (("a", "b"), ("b", "a")))
     for condition in lossy:
         there.impose(condition)
     return LineRelay(there, back), there
@@ -29,7 +29,7 @@ def test_messages_pass_as_soon_as_they_are_whole() -> None:
     lines.receive(False, b"yes\n", 0.0)
     assert lines.to_server == b"one\ntwo\n"
     assert lines.to_client == b"yes\n"
-    assert lines.next_due() is None
+    assert lines.next_due_s() is None
     assert gate.snapshot.requests_dropped == 0
 
 
@@ -52,20 +52,20 @@ def test_messages_are_repeated() -> None:
 def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
     lines, gate = relay(Lossy(straggling=1.0))
     lines.receive(True, b"late\n", 0.0)
-    due = lines.next_due()
+    due = lines.next_due_s()
     assert due is not None
     gate.lift(Lossy(straggling=1.0))
     lines.receive(True, b"next\n", 0.0)
-    lines.let_go(due / 2)
+    lines.release_due(due / 2)
     assert lines.to_server == b"next\n"
-    lines.let_go(due)
+    lines.release_due(due)
     assert lines.to_server == b"next\nlate\n"
 
 
 def test_a_late_message_can_be_repeated_too() -> None:
     lines, _ = relay(Lossy(straggling=1.0, duplication=1.0))
     lines.receive(True, b"late\n", 0.0)
-    lines.let_all_go()
+    lines.release_all()
     assert lines.to_server == b"late\nlate\n"
 
 
@@ -74,5 +74,5 @@ def test_a_cut_drops_what_is_late_in_its_direction() -> None:
     lines.receive(True, b"late\n", 0.0)
     assert not lines.drop_held(to_server=False)
     assert lines.drop_held(to_server=True)
-    lines.let_all_go()
+    lines.release_all()
     assert not lines.to_server

@@ -24,18 +24,20 @@ from hypothesis import strategies as st
 
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
-from hearsay.nemesis.links.proxy.relay import ConnectionRelay
+from hearsay.nemesis.links.proxy.relay import GrpcRelay
 
 REQUEST = ((b":method", b"POST"), (b":path", b"/test.Service/Ask"))
 
 
-def relay_of(*conditions: RpcFault) -> ConnectionRelay:
-    forward, backward = (Gate(Link(*ends), random.Random(1)) for ends in (("a", "b"), ("b", "a")))
+def relay_of(*conditions: RpcFault) -> GrpcRelay:
+    forward, backward = (
+        LinkState(Link(*ends), random.Random(1)) for ends in (("a", "b"), ("b", "a"))
+    )
     for condition in conditions:
         forward.impose(condition)
-    return ConnectionRelay(forward, backward)
+    return GrpcRelay(forward, backward)
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -56,23 +58,23 @@ def body(stream: int, data: bytes, *flags: str) -> bytes:
     return bytes(DataFrame(stream, data, flags=flags).serialize())
 
 
-def heard(said: bytes | bytearray, *, preface: bool) -> list[Frame]:
-    """Parse the HTTP/2 bytes ``said``; return the frames that belong to calls.
+def heard(message: bytes | bytearray, *, preface: bool) -> list[Frame]:
+    """Parse the HTTP/2 bytes ``message``; return the frames that belong to calls.
 
     If ``preface`` is true, the bytes must begin with a client's connection preface.
     """
     if preface:
-        assert said.startswith(PREFACE)
-        said = said[len(PREFACE) :]
+        assert message.startswith(PREFACE)
+        message = message[len(PREFACE) :]
     of_calls = HeadersFrame | DataFrame | RstStreamFrame | GoAwayFrame
-    return [frame for frame in Hop().receive(bytes(said)) if isinstance(frame, of_calls)]
+    return [frame for frame in Hop().receive(bytes(message)) if isinstance(frame, of_calls)]
 
 
 def sizes(frames: Iterable[Frame]) -> int:
     return sum(f.flow_controlled_length for f in frames if isinstance(f, DataFrame))
 
 
-def feed(relay: ConnectionRelay, data: bytes, cut: Callable[[int], int]) -> None:
+def feed(relay: GrpcRelay, data: bytes, cut: Callable[[int], int]) -> None:
     """Let the relay receive data from the client, in pieces whose sizes ``cut`` chooses."""
     while data:
         piece, data = data[: (size := cut(len(data)))], data[size:]
@@ -82,9 +84,9 @@ def feed(relay: ConnectionRelay, data: bytes, cut: Callable[[int], int]) -> None
 @given(st.data())
 def test_however_bytes_are_cut_the_same_goes_on(data: st.DataObject) -> None:
     whole, in_pieces = relay_of(), relay_of()
-    said = asked(data=b"x" * 1_000) + RstStreamFrame(1, 8).serialize()
-    whole.receive(True, said, 0.0)
-    feed(in_pieces, said, lambda left: data.draw(st.integers(1, left)))
+    message = asked(data=b"x" * 1_000) + RstStreamFrame(1, 8).serialize()
+    whole.receive(True, message, 0.0)
+    feed(in_pieces, message, lambda left: data.draw(st.integers(1, left)))
     assert in_pieces.to_server == whole.to_server
     assert in_pieces.to_client == whole.to_client
 
@@ -153,10 +155,10 @@ def test_headers_are_written_so_that_they_can_be_left_out(headers: list[Header])
 
 def test_streams_are_numbered_anew_behind_one_that_was_dropped() -> None:
     relay = relay_of(RpcFault(RpcFaultKind.DROP_REQUEST, probability=0.5))
-    said = asked(1)
+    message = asked(1)
     for stream in range(3, 41, 2):
-        said += asked(stream)[len(PREFACE) :]
-    relay.receive(True, said, 0.0)
+        message += asked(stream)[len(PREFACE) :]
+    relay.receive(True, message, 0.0)
     went_on = heard(relay.to_server, preface=True)
     streams = [frame.stream_id for frame in went_on if isinstance(frame, HeadersFrame)]
     assert 0 < len(streams) < 20
@@ -211,7 +213,7 @@ def test_a_call_that_waits_when_the_server_leaves_never_arrives() -> None:
     relay.receive(True, asked(1), 0.0)
     relay.to_server.clear()
     relay.receive(False, GoAwayFrame(last_stream_id=0).serialize(), 0.0)
-    relay.let_all_go()
+    relay.release_all()
     assert heard(relay.to_server, preface=False) == []
 
 

@@ -23,7 +23,7 @@ class Nodes:
     def __init__(self) -> None:
         self.owners: dict[int, str] = {}
         self.layer = ProxyLayer(
-            ("a", "b"), random.Random(0), services=("client", "peer"), opener=self.opener
+            ("a", "b"), random.Random(0), services=("client", "peer"), identify_caller=self.opener
         )
         self.server = Server()
         self.peers: list[Peer] = []
@@ -83,12 +83,12 @@ async def test_an_unidentified_caller_crosses_no_cut_toward_its_target(
     lost = await nodes.dial(UNIDENTIFIED, "peer")
     lost.send(b"lost")
     evidence = await nodes.layer.lift([Link(source, "b")], Cut())
-    assert "could not identify the sender of 1 connection" in evidence.words
+    assert "could not identify the sender of 1 connection" in evidence.description
     await lost.is_reset()
     await nodes.layer.impose([Link("b", source)], Cut())
     (await nodes.dial(UNIDENTIFIED, "peer")).send(b"passes")
     await (await nodes.server.peer(0)).hears(b"passes")
-    assert not nodes.layer.carries_peers
+    assert not nodes.layer.has_peer_traffic
 
 
 async def test_services_of_a_node_have_addresses_and_targets_of_their_own(nodes: Nodes) -> None:
@@ -119,7 +119,7 @@ async def test_a_datagram_to_a_proxy_is_an_error_that_names_the_remedy(*, is_sha
     loop = asyncio.get_running_loop()
     error: asyncio.Future[None] = loop.create_future()
     loop.set_exception_handler(lambda _, context: error.set_exception(context["exception"]))
-    async with ProxyLayer(("a", "b"), random.Random(0), opener=lambda _: CLIENTS) as layer:
+    async with ProxyLayer(("a", "b"), random.Random(0), identify_caller=lambda _: CLIENTS) as layer:
         address = layer.shared_address("b", "") if is_shared else layer.address("a", "b")
         with socket.socket(type=socket.SOCK_DGRAM) as near:
             near.sendto(b"hello", address)

@@ -9,7 +9,9 @@ from hearsay.nemesis.links.proxy.control import ProxyLayer
 
 async def test_each_port_names_the_node_to_which_it_leads() -> None:
     services = ("client", "peer")
-    layer = ProxyLayer(["a", "b"], random.Random(1), services=services, opener=lambda _: "a")
+    layer = ProxyLayer(
+        ["a", "b"], random.Random(1), services=services, identify_caller=lambda _: "a"
+    )
     async with layer:
         targets = layer.targets()
         assert targets[layer.address("a", "b")[1]] == "b"

@@ -16,8 +16,8 @@ from hearsay.base.names import Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import Cut, Slow
-from hearsay.nemesis.links.link_state import BUFFER_MAX, READ_MAX, LinkCounts
-from hearsay.nemesis.links.proxy.control import MAIN, ProxyLayer
+from hearsay.nemesis.links.link_state import BUFFER_MAX_BYTES, READ_MAX_BYTES, LinkCounts
+from hearsay.nemesis.links.proxy.control import DEFAULT_SERVICE, ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Server, dial
 
 MEBIBYTE = 1 << 20
@@ -111,10 +111,10 @@ async def test_a_slow_reader_slows_the_sender_and_loses_nothing(cluster: Cluster
     far.transport.pause_reading()
     data = random.Random(3).randbytes(32 * MEBIBYTE)
     near.send(data)
-    proxy = cluster.layer._proxies[Link("a", "b"), MAIN]
-    await cluster.until(lambda: proxy.held_bytes >= BUFFER_MAX)
+    proxy = cluster.layer._proxies[Link("a", "b"), DEFAULT_SERVICE]
+    await cluster.until(lambda: proxy.held_bytes >= BUFFER_MAX_BYTES)
     await cluster.settle()
-    assert proxy.held_bytes <= BUFFER_MAX + READ_MAX
+    assert proxy.held_bytes <= BUFFER_MAX_BYTES + READ_MAX_BYTES
     assert near.transport.get_write_buffer_size() > 0
     far.transport.resume_reading()
     await far.hears(data)
@@ -142,14 +142,14 @@ async def test_accepting_goes_on_after_descriptors_ran_out(
         def fileno(self) -> int:
             return listener.fileno()
 
-    proxy = cluster.layer._proxies[Link("a", "b"), MAIN]
+    proxy = cluster.layer._proxies[Link("a", "b"), DEFAULT_SERVICE]
     assert proxy._listener is not None
     listener = proxy._listener._socket
     with monkeypatch.context() as patch:
         patch.setattr(proxy._listener, "_socket", Exhausted())
         near = await cluster.dial("a", "b")
         await cluster.settle()
-        assert proxy._listener._resume is not None
+        assert proxy._listener._resume_timer is not None
     near.send(b"still here")
     await (await cluster.servers["b"].peer(0)).hears(b"still here")
 

@@ -6,7 +6,7 @@ import socket
 import struct
 from typing import Final
 
-from hearsay.nemesis.links.switch.packet import ACK, IP_AT, TCP, UDP
+from hearsay.nemesis.links.switch.packet import ACK, IP_OFFSET, TCP, UDP
 
 ADDRESSES: Final = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3"}
 
@@ -37,7 +37,7 @@ def segment(
 
 
 def has_right_checksums(forged: bytes) -> bool:
-    header, body = forged[IP_AT : IP_AT + 20], forged[IP_AT + 20 :]
+    header, body = forged[IP_OFFSET : IP_OFFSET + 20], forged[IP_OFFSET + 20 :]
     if header[9] == TCP:
         body = header[12:] + struct.pack("!HH", TCP, len(body)) + body
     return _sum(header) == _sum(body) == 0xFFFF

@@ -55,7 +55,7 @@ async def test_what_was_sent_during_a_cut_is_lost_even_if_it_was_not_read_yet(
     cables["a"][0].send(datagram("a", "b", b"lost"))
     assert await switch.lift(AB, condition) == Evidence("dropped 1 packet on 1 link", effect=True)
     assert (await carried(cables, datagram("a", "b", b"next"))).endswith(b"next")
-    assert switch.carries_peers
+    assert switch.has_peer_traffic
 
 
 async def test_a_delayed_packet_arrives_by_itself(switch: Switch, cables: Cables) -> None:
@@ -73,7 +73,7 @@ async def test_only_data_on_undisturbed_links_show_that_a_paused_node_runs(
         await carried(cables, frame)
         return switch.was_silent("a")
 
-    monkeypatch.setattr(layer, "UNDER_WAY_S", 0.0)
+    monkeypatch.setattr(layer, "IN_FLIGHT_MAX_S", 0.0)
     data = segment("a", "b", (1, 2), data=b"x")
     assert await is_silence(segment("a", "b", (1, 2))) is True
     assert await is_silence(data) is False

@@ -9,10 +9,10 @@ from msgspec.structs import asdict
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.nemesis.conditions import Link
-from hearsay.nemesis.evidence import UNMET, Evidence
+from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionLimit,
     Cut,
     Distribution,
     HalfOpen,
@@ -23,7 +23,7 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 from hearsay.nemesis.links.evidence import evidence_of
-from hearsay.nemesis.links.link_state import Gate
+from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.switch import wire
 from hearsay.nemesis.links.switch.fabric import Fabric
 from hearsay.nemesis.links.switch.packet import ACK, FIN, ICMP, IGMP, RST, SYN, Packet, parse
@@ -39,7 +39,7 @@ class Bench:
     def __init__(self, seed: int = 1) -> None:
         rng = random.Random(seed)
         links = [Link(a, b) for a in ADDRESSES for b in ADDRESSES if a != b]
-        self.gates = {link: Gate(link, rng) for link in links}
+        self.gates = {link: LinkState(link, rng) for link in links}
         self.gate = self.gates[Link("a", "b")]
         self.fabric = Fabric(ADDRESSES, self.gates)
 
@@ -53,7 +53,7 @@ class Bench:
 
     def send(self, source: str, *frames: bytes) -> Sent:
         for each in frames:
-            self.fabric.take(source, each, 0.0)
+            self.fabric.on_frame(source, each, 0.0)
         return self.sent()
 
     def ask(self, port: int, flags: int = ACK, data: bytes = b"") -> Sent:
@@ -70,7 +70,7 @@ class Bench:
     def wait(self) -> list[tuple[float, Packet]]:
         """Let time pass until nothing is held; return what was sent, and when."""
         timed = []
-        while (due := self.fabric.next_due) is not None:
+        while (due := self.fabric.next_due_s) is not None:
             self.fabric.release(due)
             timed += [(due, packet) for _, packet in self.sent()]
         return timed
@@ -122,21 +122,21 @@ def test_a_cut_drops_everything_one_way_and_loses_datagrams_for_good(bench: Benc
     assert ends(bench.send("b", datagram("b", "a"))) == "a"
     assert bench.end(Cut()) == []
     assert bench.wait() == []
-    assert bench.evidence(Cut()).words.startswith("dropped 3 packets on 1 link")
+    assert bench.evidence(Cut()).description.startswith("dropped 3 packets on 1 link")
 
 
 @pytest.mark.parametrize(
     "condition",
     [
         *(Cut(), Refusing(), Slow(Nanos(1)), Throttled(1), HalfOpen(), SlowClose(Nanos(1))),
-        *(Crowded(1), Lossy(loss=1.0)),
+        *(ConnectionLimit(1), Lossy(loss=1.0)),
     ],
     ids=repr,
 )
 def test_a_condition_on_an_idle_link_is_unmet(bench: Bench, condition: Condition) -> None:
     bench.begin(condition)
     assert ends(bench.send("a", datagram("a", "c"), frame("a", "224.0.0.22", IGMP, b""))) == "c"
-    assert bench.evidence(condition) == UNMET
+    assert bench.evidence(condition) == NO_TRAFFIC
 
 
 def test_the_last_lost_segments_arrive_when_the_last_cut_ends(bench: Bench) -> None:
@@ -147,7 +147,7 @@ def test_the_last_lost_segments_arrive_when_the_last_cut_ends(bench: Bench) -> N
         bench.ask(1, data=b"x") + bench.ask(1, data=b"x") + bench.ask(1) + bench.ask(2, SYN) == []
     )
     assert bench.end(Cut()) == []
-    sent = [(packet.ports, packet.length) for _, packet in bench.end(Cut())]
+    sent = [(packet.ports, packet.payload_bytes) for _, packet in bench.end(Cut())]
     assert sent == [((1, PORT), 1), ((1, PORT), 0), ((2, PORT), 0)]
 
 
@@ -166,7 +166,7 @@ def test_delayed_packets_arrive_when_the_condition_ends(bench: Bench) -> None:
     bench.begin(Slow(Nanos(SECOND)))
     bench.send("a", *numbered(3))
     assert [packet.frame for _, packet in bench.end(Slow(Nanos(SECOND)))] == numbered(3)
-    assert bench.fabric.next_due is None
+    assert bench.fabric.next_due_s is None
 
 
 def test_a_throttled_link_passes_a_large_frame_in_pieces_and_drops_the_excess(bench: Bench) -> None:
@@ -180,12 +180,12 @@ def test_a_throttled_link_passes_a_large_frame_in_pieces_and_drops_the_excess(be
 def test_what_a_link_holds_is_bounded(bench: Bench) -> None:
     bench.begin(Slow(Nanos(SECOND)))
     bench.send("a", *[datagram("a", "b", bytes(60_000))] * 100)
-    assert 0 <= sum(packet.size for _, packet in bench.wait()) - wire.HELD_MAX < 60_100
+    assert 0 <= sum(packet.size_bytes for _, packet in bench.wait()) - wire.HELD_MAX_BYTES < 60_100
     bench.begin(Cut())
-    for port in range(2 * wire.LOST_MAX):
+    for port in range(2 * wire.LOST_SEGMENTS_MAX):
         bench.ask(port)
     bench.end(Slow(Nanos(SECOND)))
-    assert len(bench.end(Cut())) == wire.LOST_MAX
+    assert len(bench.end(Cut())) == wire.LOST_SEGMENTS_MAX
 
 
 def test_a_lossy_link_loses_repeats_and_reorders_as_its_seed_says() -> None:
@@ -209,7 +209,7 @@ def test_refusing_breaks_and_refuses_only_the_connections_of_the_source(bench: B
     assert resets == [("a", RST, 21), ("b", RST, 11)]
     assert flags(bench.ask(2, SYN)) == [("a", RST | ACK)]
     assert flags(bench.reply(3, SYN) + bench.ask(3, SYN | ACK)) == [("a", SYN), ("b", SYN | ACK)]
-    words = bench.evidence(Refusing()).words
+    words = bench.evidence(Refusing()).description
     assert words == "refused 1 connection on 1 link, broke 1 connection on 1 link"
 
 
@@ -231,7 +231,7 @@ def test_a_cut_hides_a_refusal_until_it_ends(bench: Bench, link: str) -> None:
 
 def test_a_crowded_link_breaks_the_newest_and_admits_one_for_each_that_ends(bench: Bench) -> None:
     bench.connect(1, 2, 3)
-    assert [packet.ports for _, packet in bench.begin(Crowded(2))] == [(PORT, 3), (3, PORT)]
+    assert [packet.ports for _, packet in bench.begin(ConnectionLimit(2))] == [(PORT, 3), (3, PORT)]
     bench.ask(1, FIN | ACK)
     assert flags(bench.ask(4, SYN)) == [("a", RST | ACK)]
     bench.reply(1, FIN | ACK)
@@ -255,7 +255,7 @@ def test_the_source_learns_of_a_half_open_connection_only_afterwards(bench: Benc
     assert bench.begin(HalfOpen(), "ba") + bench.ask(1, data=b"x") == []
     bench.connect(2)
     assert set(flags(bench.end(HalfOpen()))) == {("a", RST)}
-    assert "closed one side of 1 connection on 1 link" in bench.evidence(HalfOpen()).words
+    assert "closed one side of 1 connection on 1 link" in bench.evidence(HalfOpen()).description
 
 
 @pytest.mark.parametrize("ending", [FIN | ACK, RST])
@@ -263,13 +263,15 @@ def test_slow_close_delays_only_the_end(bench: Bench, ending: int) -> None:
     bench.connect(1)
     bench.begin(SlowClose(Nanos(SECOND)))
     data = b"bye" * (ending != RST)
-    assert [packet.length for _, packet in bench.ask(1, ending, data)] == [3] * bool(data)
+    assert [packet.payload_bytes for _, packet in bench.ask(1, ending, data)] == [3] * bool(data)
     assert [(due, packet.flags) for due, packet in bench.wait()] == [(1.0, ending)]
     bench.ask(1, ending)
-    assert bench.gate.counts.ends_delayed == 1
+    assert bench.gate.counts.closes_delayed == 1
 
 
-@pytest.mark.parametrize("other", [Slow(Nanos(1)), Lossy(), Crowded(9), Throttled(10**9)], ids=str)
+@pytest.mark.parametrize(
+    "other", [Slow(Nanos(1)), Lossy(), ConnectionLimit(9), Throttled(10**9)], ids=str
+)
 @pytest.mark.parametrize("delay", [Slow(Nanos(SECOND)), Throttled(100)], ids=str)
 def test_another_condition_that_comes_and_goes_shortens_no_delay(
     delay: Condition, other: Condition

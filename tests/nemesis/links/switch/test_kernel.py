@@ -13,17 +13,17 @@ import pytest
 from hearsay.base.names import SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
+    ConnectionCut,
     Cut,
     HalfOpen,
     Refusing,
-    Severing,
     SlowClose,
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.switch.hosts import Hosts, why_no_hosts
-from hearsay.system_under_test.hosts.host import on, run_in_host_loop
-from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.nemesis.links.switch.hosts import HostNetwork, hosts_unsupported_reason
+from hearsay.system_under_test.hosts.host import on_host, run_in_host_loop
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 
 pytestmark = pytest.mark.live
 
@@ -36,14 +36,14 @@ class Lan:
 
     def __init__(self, opened: ExitStack) -> None:
         self._opened = opened
-        self._hosts = opened.enter_context(closing(Hosts("abc", (), random.Random(1))))
+        self._hosts = opened.enter_context(closing(HostNetwork("abc", (), random.Random(1))))
         self.loop = asyncio.get_running_loop()
         self.switch = self._hosts.links
         self._server = self.open("b", socket.SOCK_STREAM, PORT)
         self._server.listen()
 
     def open(self, host: str, kind: socket.SocketKind, port: int = 0) -> socket.socket:
-        with on(self._hosts.host(host)):
+        with on_host(self._hosts.host(host)):
             opened = self._opened.enter_context(socket.socket(type=kind))
         opened.setblocking(False)
         opened.bind(("", port))
@@ -89,7 +89,7 @@ async def split_messages_arrive_in_pieces_but_whole(lan: Lan) -> None:
 
 async def a_severed_connection_ends_within_a_message(lan: Lan) -> None:
     near, far = await lan.connect()
-    await lan.switch.impose(AB, Severing(1))
+    await lan.switch.impose(AB, ConnectionCut(1))
     near.send(b"one message")
     await lan.is_reset(near)
     got = await lan.loop.sock_recv(far, 100)
@@ -178,6 +178,6 @@ def test_on_real_hosts(story: Callable[[Lan], Awaitable[None]]) -> None:
             async with asyncio.timeout(30):
                 await story(Lan(opened))
 
-    if (why := why_no_hosts()) is not None:
-        pytest.skip(why)
-    isolated(lambda _: run_in_host_loop(tell()))
+    if (reason := hosts_unsupported_reason()) is not None:
+        pytest.skip(reason)
+    call_in_namespaces(lambda _: run_in_host_loop(tell()))

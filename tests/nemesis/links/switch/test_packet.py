@@ -6,7 +6,7 @@ from hearsay.nemesis.links.switch.packet import (
     ACK,
     FIN,
     ICMP,
-    IP_AT,
+    IP_OFFSET,
     RST,
     SYN,
     TCP,
@@ -30,8 +30,8 @@ def read(data: bytes) -> Packet:
 
 def test_a_frame_that_is_cut_short_or_not_ipv4_is_no_packet() -> None:
     whole = segment("a", "b", (1, 2))
-    assert all(parse(whole[:size]) is None for size in range(IP_AT + 34))
-    assert parse(whole[:IP_AT] + b"\x60" + whole[IP_AT + 1 :]) is None
+    assert all(parse(whole[:size]) is None for size in range(IP_OFFSET + 34))
+    assert parse(whole[:IP_OFFSET] + b"\x60" + whole[IP_OFFSET + 1 :]) is None
 
 
 def test_the_data_of_a_fragment_are_not_taken_for_ports() -> None:
@@ -51,7 +51,7 @@ def test_a_reset_has_the_numbers_that_the_sender_expects(
 ) -> None:
     reset = read(reset_for(read(segment("a", "b", (1, 2), flags, numbers=numbers))))
     assert (reset.destination, reset.ports) == (A, (2, 1))
-    assert (reset.sequence, reset.acknowledged, reset.flags) == expected
+    assert (reset.sequence, reset.ack, reset.flags) == expected
     assert has_right_checksums(reset.frame)
 
 
@@ -59,7 +59,7 @@ def test_port_unreachable_quotes_the_headers_of_the_datagram() -> None:
     sent = datagram("a", "b")
     answer = read(unreachable_for(read(sent)))
     assert (answer.protocol, answer.destination) == (ICMP, A)
-    assert answer.frame.endswith(sent[IP_AT : IP_AT + 28])
+    assert answer.frame.endswith(sent[IP_OFFSET : IP_OFFSET + 28])
     assert has_right_checksums(answer.frame)
 
 
@@ -73,5 +73,5 @@ def test_the_pieces_of_a_segment_hold_its_data_and_then_its_end() -> None:
         (1399, ACK),
         (len(data) - 1, ACK | FIN),
     ]
-    assert b"".join(piece.frame[IP_AT + 40 :] for piece in pieces) == data
+    assert b"".join(piece.frame[IP_OFFSET + 40 :] for piece in pieces) == data
     assert all(has_right_checksums(piece.frame) for piece in pieces)

@@ -12,13 +12,13 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    CAREFUL,
+    DEFAULT_POLICY,
     CallAnswered,
+    CallOutcome,
     CallRefused,
     CallTimedOut,
     ClientPolicy,
     ClientSession,
-    Ending,
     Execute,
     Request,
     Retries,
@@ -79,12 +79,12 @@ News = ClientReply | Undelivered
 class Scripted:
     """A ``ClientSession`` in virtual time; the test sees its requests and supplies replies."""
 
-    def __init__(self, contact: str = "n0", policy: ClientPolicy = CAREFUL) -> None:
+    def __init__(self, contact: str = "n0", policy: ClientPolicy = DEFAULT_POLICY) -> None:
         self.session = ClientSession(ClientId("c1"), NODES, NodeId(contact), TIMEOUTS, policy)
         self.now = Nanos(0)
         self.sent: list[Message] = []
         self.wake_at = Nanos(0)
-        self.ending: Ending | None = None
+        self.ending: CallOutcome | None = None
         self.pausing = False
 
     def begin(self, request: Request) -> None:
@@ -100,9 +100,9 @@ class Scripted:
         last = self.sent[-1]
         match news:
             case Undelivered.NEVER_LEFT:
-                self.obey(self.session.undelivered(last.request, self.now))
+                self.obey(self.session.on_not_sent(last.request, self.now))
             case Undelivered.BROKE:
-                self.obey(self.session.unknown_fate(last.request, self.now))
+                self.obey(self.session.on_connection_lost(last.request, self.now))
             case Undelivered.SILENT:
                 self.wake()
             case _:
@@ -139,7 +139,7 @@ NOT_LEADER = NotLeader(None)
 UNAVAILABLE = Unavailable("shutting down")
 LOST = Lost("stepped down")
 
-ENDINGS: list[tuple[Request, tuple[News, ...], type[Ending]]] = [
+ENDINGS: list[tuple[Request, tuple[News, ...], type[CallOutcome]]] = [
     # Every transmission was refused, so the write is refused.
     (WRITE, (NOT_LEADER,), CallRefused),
     (WRITE, (UNAVAILABLE,), CallRefused),
@@ -173,7 +173,7 @@ ENDINGS: list[tuple[Request, tuple[News, ...], type[Ending]]] = [
 
 @pytest.mark.parametrize(("request_", "fates", "ending"), ENDINGS)
 def test_each_row_of_fates_has_its_ending(
-    request_: Request, fates: tuple[News, ...], ending: type[Ending]
+    request_: Request, fates: tuple[News, ...], ending: type[CallOutcome]
 ) -> None:
     client = Scripted()
     client.begin(request_)
@@ -276,8 +276,8 @@ def test_replies_to_an_earlier_operation_are_ignored() -> None:
     client.reply(client.sent[0], RESULTS)
     client.begin(READ)
     client.reply(client.sent[0], RESULTS)
-    client.obey(client.session.undelivered(client.sent[0].request, client.now))
-    client.obey(client.session.unknown_fate(client.sent[0].request, client.now))
+    client.obey(client.session.on_not_sent(client.sent[0].request, client.now))
+    client.obey(client.session.on_connection_lost(client.sent[0].request, client.now))
     assert client.ending is None
     client.reply(client.sent[1], VALUES)
     assert client.ending == CallAnswered(VALUES)
@@ -292,7 +292,7 @@ def test_a_node_that_there_is_no_time_to_ask_is_not_blamed() -> None:
     client.tell(NotLeader(NodeId("n0")))
     client.wake()
     assert [message.target for message in client.sent] == ["n1"]
-    assert client.session.asked == "n1"
+    assert client.session.last_target == "n1"
     assert (client.now, client.ending) == (500, CallRefused("n1 does not lead"))
 
 
@@ -317,8 +317,8 @@ def test_two_nodes_that_point_at_each_other_are_not_asked_in_a_loop() -> None:
     client = Scripted()
     client.begin(WRITE)
     while client.now == 0:
-        asked = client.sent[-1].target
-        client.tell(NotLeader(NodeId("n1" if asked == "n0" else "n0")))
+        requested = client.sent[-1].target
+        client.tell(NotLeader(NodeId("n1" if requested == "n0" else "n0")))
         if client.wake_at < 100:
             break
     assert len(client.sent) == 1 + len(NODES)
@@ -378,7 +378,7 @@ def test_without_retries_an_answer_counts_until_the_deadline() -> None:
 
 
 def test_a_client_that_roams_begins_at_the_next_node_each_time() -> None:
-    client = Scripted(contact="n1", policy=ClientPolicy(roams=True))
+    client = Scripted(contact="n1", policy=ClientPolicy(round_robin=True))
     for _ in range(4):
         client.begin(WRITE)
         client.tell(RESULTS)
@@ -447,7 +447,7 @@ class AnyTransport(RuleBasedStateMachine):
         self.now = Nanos(0)
         self.sent: list[Transmission] = []
         self.wake_at = Nanos(0)
-        self.ending: Ending | None = None
+        self.ending: CallOutcome | None = None
         self.write = write
         self.obey(self.session.begin(WRITE if write else READ, self.now))
 
@@ -506,11 +506,11 @@ class AnyTransport(RuleBasedStateMachine):
         one = self.pick(index)
         if one.truth is World.UNDER_WAY:
             one.truth = World.DEAD
-            self.obey(self.session.undelivered(one.message.request, self.now))
+            self.obey(self.session.on_not_sent(one.message.request, self.now))
 
     @rule(index=indices)
     def broke(self, index: int) -> None:
-        self.obey(self.session.unknown_fate(self.pick(index).message.request, self.now))
+        self.obey(self.session.on_connection_lost(self.pick(index).message.request, self.now))
 
     @rule(nanos=st.integers(0, 150))
     def pass_time(self, nanos: int) -> None:

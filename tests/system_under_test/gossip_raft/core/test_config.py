@@ -7,7 +7,11 @@ from typing import Any
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, NodeConfig, Shape
+from hearsay.system_under_test.gossip_raft.core.config import (
+    HeartbeatMode,
+    NodeConfig,
+    ReplicationShape,
+)
 
 MEMBERS = (NodeId("n0"), NodeId("n1"))
 
@@ -39,8 +43,8 @@ def test_the_defaults_are_valid_for_members_and_for_those_who_join() -> None:
         ({"suspicion_intervals": 0}, "suspicion_intervals"),
         ({"children_max": 0}, "children_max"),
         ({"depth_max": 0}, "depth_max"),
-        ({"depth_max": 1, "shape": Shape.STAR}, "depth_max"),
-        ({"heartbeats": Heartbeats.PLAIN}, "heartbeats"),
+        ({"depth_max": 1, "shape": ReplicationShape.STAR}, "depth_max"),
+        ({"heartbeats": HeartbeatMode.PLAIN}, "heartbeats"),
         (
             {"children_max": 1, "depth_max": 2, "members": ("n0", "n1", "n2", "n3")},
             "children_max",

@@ -54,8 +54,8 @@ def the_older(_rules: Rules, old: GossipRecord, _new: GossipRecord) -> GossipRec
     return old
 
 
-def twice_the_promise(_rules: Rules, promise: int, _drift: int) -> int:
-    return 2 * promise
+def twice_the_promise(_rules: Rules, guarantee: int, _drift: int) -> int:
+    return 2 * guarantee
 
 
 def at_the_end(_rules: Rules, _applied: int, last: int) -> int:
@@ -149,29 +149,29 @@ def for_ever(_rules: Rules, _usual: int | None, least: int, most: int) -> int:
 WRONG: dict[str, tuple[Rule, ...]] = {
     "election_timeout": (shortest,),
     "batch_limits": (everything,),
-    "pull_patience": (for_ever,),
-    "entries_taken": (none_taken,),
+    "pull_retry_timeout": (for_ever,),
+    "entries_to_append": (none_taken,),
     "commit_from_source": (all_of_it,),
     "membership_in_snapshot": (the_first,),
     "membership_after_snapshot": (our_own,),
     "membership_at_start": (the_second,),
-    "standing_vote": (nothing_there,),
+    "current_vote": (nothing_there,),
     "read_index": (the_second,),
     "pull_timeout": (endless,),
     "awaited": (the_index,),
-    "answer_when_deposed": (refused,),
+    "answer_on_step_down": (refused,),
     "leader_hint": (nothing_there,),
     "forwarded": (another,),
-    "entry_applied": (nothing_done,),
-    "observed_in_txn": (nothing_there,),
-    "changes_of_refused": (all_kept,),
-    "lease_is_judged_at": (long_ago,),
+    "entry_to_apply": (nothing_done,),
+    "txn_read_value": (nothing_there,),
+    "writes_kept_on_abort": (all_kept,),
+    "lease_check_time": (long_ago,),
     "highest_term_seen": (nothing_seen,),
     "quorum_size": (one_less,),
     "merge_records": (the_older,),
-    "chooses_sync_source": (nothing_there,),
+    "choose_sync_source": (nothing_there,),
     "commit_point_from_positions": (the_highest,),
-    "lease_length": (twice_the_promise,),
+    "lease_duration": (twice_the_promise,),
     "compaction_point": (at_the_end,),
     "answers_in_snapshot": (no_answers,),
 }
@@ -181,15 +181,15 @@ UNSEEN: dict[tuple[str, Rule], str] = {
     ("keeps_sync_source", yes): "a source that fell behind answers with a mismatch",
     ("accepts_pulled_entries", yes): "only the pull under way is answered",
     ("may_commit", yes): "counts_toward_commit passes no position of an older term",
-    ("is_of_election", yes): "counts_vote compares the term",
+    ("is_current_election", yes): "counts_vote compares the term",
     ("is_confirmation", yes): "an answer of a later term deposes the leader first",
-    ("awaited", the_index): "answer_when_deposed leaves nobody waiting",
-    ("minds_silence", yes): "it is the rule itself, which has no exception",
-    ("retelling_is_news", no): "it is the rule itself, which has no exception",
+    ("awaited", the_index): "answer_on_step_down leaves nobody waiting",
+    ("campaigns_on_timeout", yes): "it is the rule itself, which has no exception",
+    ("duplicate_proves_alive", no): "it is the rule itself, which has no exception",
     ("steps_down", yes): "it is the rule itself, which has no exception",
-    ("saves_first", yes): "it is the rule itself, which has no exception",
-    ("reads_end_with_leadership", yes): "it is the rule itself, which has no exception",
-    ("has_stepped_down", yes): "is_leader_evidence is asked first",
+    ("persists_before_send", yes): "it is the rule itself, which has no exception",
+    ("drops_reads_on_step_down", yes): "it is the rule itself, which has no exception",
+    ("has_stepped_down", yes): "claims_leadership is asked first",
 }
 """The ways to break a method of ``Rules`` that change no transcript, each with the reason.
 
@@ -221,7 +221,7 @@ def counted(rule: Rule) -> Rule:
 def differing() -> dict[tuple[str, Rule], list[Path]]:
     """Map each way to break a method of ``Rules`` to the transcripts that may reveal it.
 
-    For example, the key ``("is_contact", yes)`` stands for making that method always return true.
+    For example, the key ``("is_active_peer", yes)`` stands for making that method always return true.
     It maps to the transcripts in which the real method returns false at least once, shortest first.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)

@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.requests.admission import after_waiting
+from hearsay.system_under_test.gossip_raft.core.requests.admission import deduct_queue_time
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
@@ -101,7 +101,7 @@ class Leader:
             while ready := self.node.take_ready():
                 requests += [m for m in ready.messages if isinstance(m.body, RequestVote)]
                 if ready.persist is not None:
-                    self.node.persisted()
+                    self.node.on_persisted()
             for request in requests:
                 assert isinstance(request.body, RequestVote)
                 vote = Vote(request.body.term, granted=True, pre_vote=pre_vote)
@@ -203,8 +203,8 @@ def test_a_deadline_that_passes_after_the_append_leaves_the_outcome_unknown() ->
     leader = Leader()
     assert leader.put("a", SMALL, expires_in=SOON) == []
     assert leader.tick(40) == []
-    said = leader.tick(100)
-    assert said == [("c", Lost("the deadline passed before the entry was committed"))]
+    message = leader.tick(100)
+    assert message == [("c", Lost("the deadline passed before the entry was committed"))]
     # The write's place in the queue is free again, but its entry stays in the log.
     assert [leader.put(f"b{number}", SMALL) for number in range(3)] == [[], [], []]
 
@@ -212,8 +212,8 @@ def test_a_deadline_that_passes_after_the_append_leaves_the_outcome_unknown() ->
 def test_a_read_that_waits_past_its_deadline_is_refused() -> None:
     leader = Leader()
     assert leader.ask(ReadKeys(("x",), Consistency.LINEARIZABLE, SOON)) == []
-    said = leader.tick(100)
-    assert said == [("c", Unavailable("the deadline passed before the read was confirmed"))]
+    message = leader.tick(100)
+    assert message == [("c", Unavailable("the deadline passed before the read was confirmed"))]
 
 
 def test_a_forwarded_request_that_is_refused_is_acknowledged_as_refused() -> None:
@@ -233,14 +233,14 @@ _TOO_LARGE = "the request has 117 bytes; the limit is 100"
 def test_time_in_an_inbox_counts() -> None:
     put = PutEntries(Session(ClientId("a"), 1), (SMALL,), None, SOON)
     message = Message("a", "n0", RequestId(1), Term(0), (), put)
-    waited = after_waiting(message, SOON).body
+    waited = deduct_queue_time(message, SOON).body
     assert isinstance(waited, PutEntries)
     assert Rules().has_expired(waited.expires_in)
     assert not Rules().has_expired(put.expires_in)
-    assert after_waiting(message, 2 * SOON).body == waited, "the wire has no negative times"
-    assert after_waiting(structs.replace(message, body=Heartbeat()), SOON).body == Heartbeat()
+    assert deduct_queue_time(message, 2 * SOON).body == waited, "the wire has no negative times"
+    assert deduct_queue_time(structs.replace(message, body=Heartbeat()), SOON).body == Heartbeat()
     forever = structs.replace(message, body=structs.replace(put, expires_in=None))
-    assert after_waiting(forever, SOON) is forever
+    assert deduct_queue_time(forever, SOON) is forever
 
 
 def test_a_page_of_the_raw_log_is_limited_in_bytes_but_never_empty() -> None:

@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Heartbeat, Message, PutEntries
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.requests.admission import bytes_held
+from hearsay.system_under_test.gossip_raft.core.requests.admission import payload_bytes
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     DurableState,
@@ -59,9 +59,9 @@ class Ports:
     def load(self) -> DurableState:
         return DurableState()
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         self.persists.append(persist)
-        self.syncs.append(durable)
+        self.syncs.append(on_durable)
         self.done.append("persist")
 
     def sync(self) -> None:
@@ -160,8 +160,8 @@ def test_time_that_passes_during_a_sync_is_noticed_afterwards() -> None:
 
 def test_storage_may_answer_at_once() -> None:
     class Immediate(Ports):
-        def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-            super().persist(persist, durable)
+        def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+            super().persist(persist, on_durable)
             self.syncs.pop()()
 
     ports = Immediate()
@@ -262,7 +262,7 @@ def test_a_full_inbox_refuses_clients_and_loses_what_peers_say() -> None:
 
 
 def test_an_inbox_full_of_bytes_refuses_clients_and_hears_peers() -> None:
-    size = bytes_held(put(1))
+    size = payload_bytes(put(1))
     assert size > 0
     host, ports = leading(inbox_bytes_max=2 * size)
     host.receive(put(1))  # This one is on its way to the disk; the others wait.

@@ -12,9 +12,9 @@ import pytest
 from msgspec import structs
 
 from hearsay.base.names import Nanos, NodeId
-from hearsay.histories.cluster.trace import UNSTAMPED, PositionTold, VoteTold
+from hearsay.histories.cluster.trace import UNSTAMPED, PositionSent, VoteSent
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.core.gossip.gossip import STRANGERS_MAX
+from hearsay.system_under_test.gossip_raft.core.gossip.gossip import NON_MEMBERS_MAX
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
     GetStatus,
@@ -81,7 +81,7 @@ def test_a_vote_overtaken_by_a_newer_term_before_it_is_durable_was_never_given()
     assert [m.body for m in ready.messages if isinstance(m.body, Vote)] == [
         Vote(Term(1), granted=False, pre_vote=False)
     ]
-    assert not any(isinstance(event, VoteTold) for event in ready.sent_claims)
+    assert not any(isinstance(event, VoteSent) for event in ready.send_events)
 
 
 def test_two_candidates_of_a_term_in_one_batch_get_one_vote() -> None:
@@ -111,10 +111,10 @@ def test_a_position_is_told_once() -> None:
     for _ in range(2):
         node.step(message("n1", Heartbeat(), term=1), NOW)
         sent_claims += [
-            e for ready in drain(node) for e in ready.sent_claims if isinstance(e, PositionTold)
+            e for ready in drain(node) for e in ready.send_events if isinstance(e, PositionSent)
         ]
     assert sent_claims == [
-        PositionTold(UNSTAMPED, term=Term(1), last_term=Term(1), last_index=LogIndex(1))
+        PositionSent(UNSTAMPED, term=Term(1), last_term=Term(1), last_index=LogIndex(1))
     ]
 
 
@@ -151,18 +151,18 @@ def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
 
 def test_only_so_many_strangers_are_remembered_and_the_silent_make_room() -> None:
     node = booted()
-    for number in range(3 * STRANGERS_MAX):
+    for number in range(3 * NON_MEMBERS_MAX):
         name = f"s{number}"
         node.step(message(name, Heartbeat(), record(name)), NOW)
         node.step(message(name, PullEntries(ORIGIN, ORIGIN, 1, Nanos(2**62))), NOW)
     heard = {m.target for ready in drain(node) for m in ready.messages}
-    assert heard == {f"s{number}" for number in range(STRANGERS_MAX)}
+    assert heard == {f"s{number}" for number in range(NON_MEMBERS_MAX)}
     later = Nanos(node.config.election_timeout_min_ns + 1)
     node.step(message("late", Heartbeat(), record("late")), later)
     replies = [m for ready in drain(node) for m in ready.messages]
     # The node caps how long it holds a pull, however long the request asks it to wait.
     assert "late" in {m.target for m in replies if isinstance(m.body, HeartbeatReply)}
-    assert len([m for m in replies if isinstance(m.body, PulledEntries)]) == STRANGERS_MAX
+    assert len([m for m in replies if isinstance(m.body, PulledEntries)]) == NON_MEMBERS_MAX
     node.step(message("n1", Heartbeat(), record("n1")), later)
     node.step(message("s0", PullEntries(ORIGIN, ORIGIN, 1, Nanos(0))), later)
     node.step(message("late", PullEntries(ORIGIN, ORIGIN, 1, Nanos(0))), later)
@@ -261,10 +261,10 @@ def test_on_a_full_disk_a_leader_refuses_what_is_new_and_only_that() -> None:
 
     first = put(1)
     assert isinstance(first, Results)
-    node.disk_full(True)
+    node.set_disk_full(True)
     assert put(1) == first
     assert put(2) == Unavailable("the disk is full")
-    node.disk_full(False)
+    node.set_disk_full(False)
     assert isinstance(put(2), Results)
 
 
@@ -272,12 +272,12 @@ def test_on_a_full_disk_a_follower_pulls_nothing() -> None:
     node = booted()
     leader = structs.replace(record("n1", term=1), leader=NodeId("n1"))
 
-    def asked(counter: int) -> set[type[Body]]:
+    def requested(counter: int) -> set[type[Body]]:
         beat = message("n1", Heartbeat(), structs.replace(leader, counter=counter), term=1)
         node.step(beat, Nanos(counter))
         return {type(m.body) for ready in drain(node) for m in ready.messages}
 
-    node.disk_full(True)
-    assert PullEntries not in asked(1)
-    node.disk_full(False)
-    assert PullEntries in asked(2)
+    node.set_disk_full(True)
+    assert PullEntries not in requested(1)
+    node.set_disk_full(False)
+    assert PullEntries in requested(2)

@@ -100,10 +100,10 @@ class Driven:
         self.now = LATER
         for _ in ("pre-vote", "vote"):
             self.node.tick(self.now)
-            (asked,) = [m for r in self.obey() for m in r.messages if is_to(m, N1, RequestVote)]
-            assert isinstance(asked.body, RequestVote)
-            vote = Vote(term=asked.body.term, granted=True, pre_vote=asked.body.pre_vote)
-            self.hear(said(N1, vote, term=self.node.status.term, request=asked.request))
+            (requested,) = [m for r in self.obey() for m in r.messages if is_to(m, N1, RequestVote)]
+            assert isinstance(requested.body, RequestVote)
+            vote = Vote(term=requested.body.term, granted=True, pre_vote=requested.body.pre_vote)
+            self.hear(said(N1, vote, term=self.node.status.term, request=requested.request))
         self.obey()
         assert self.node.status.role == "leader"
 
@@ -178,7 +178,7 @@ def test_rule_1_a_leader_counts_its_own_entry_only_when_it_is_on_disk() -> None:
     reported = record(N1, counter=5, term=1, last=at(1, 2))
     driven.hear(said(N1, UpdatePosition(), reported, term=1))
     assert driven.node.status.commit == at(1, 1)
-    driven.node.persisted()
+    driven.node.on_persisted()
     assert driven.node.status.commit == at(1, 2)
 
 
@@ -196,14 +196,14 @@ def test_rule_1_no_vote_leaves_before_it_is_on_disk() -> None:
 
 
 def test_rule_2_a_pre_vote_round_changes_neither_term_nor_vote_on_either_side() -> None:
-    asked = Driven(DurableState(HardState(term=Term(3), vote=N2)))
-    asked.now = LATER
-    asked.hear(said(N1, RequestVote(Term(4), ORIGIN, pre_vote=True), term=3))
-    readys = asked.obey()
+    requested = Driven(DurableState(HardState(term=Term(3), vote=N2)))
+    requested.now = LATER
+    requested.hear(said(N1, RequestVote(Term(4), ORIGIN, pre_vote=True), term=3))
+    readys = requested.obey()
     (vote,) = [m.body for r in readys for m in r.messages if isinstance(m.body, Vote)]
     assert vote == Vote(term=Term(4), granted=True, pre_vote=True)
     assert all(ready.persist is None for ready in readys)
-    assert asked.node.status.term == 3
+    assert requested.node.status.term == 3
 
     asking = Driven(DurableState(HardState(term=Term(3), vote=N2)))
     asking.now = LATER
@@ -242,13 +242,13 @@ def test_rule_9_gossip_about_the_leader_confirms_no_read() -> None:
     driven.obey()
     read = ReadKeys(("x",), Consistency.LINEARIZABLE)
     driven.node.step(Message("c", N0, RequestId(1), Term(0), (), read), driven.now)
-    asked = [m for r in driven.obey() for m in r.messages if is_to(m, N1, Heartbeat)]
+    requested = [m for r in driven.obey() for m in r.messages if is_to(m, N1, Heartbeat)]
     news = [
         structs.replace(record(n, counter=9, term=1, last=at(1, 1)), leader=N0) for n in (N1, N2)
     ]
     driven.hear(said(N1, Heartbeat(), *news, term=1), said(N2, UpdatePosition(), *news, term=1))
     assert not [m for r in driven.obey() for m in r.messages if isinstance(m.body, Values)]
-    driven.hear(said(N1, HeartbeatReply(), term=1, request=asked[0].request))
+    driven.hear(said(N1, HeartbeatReply(), term=1, request=requested[0].request))
     assert [m for r in driven.obey() for m in r.messages if isinstance(m.body, Values)]
 
 

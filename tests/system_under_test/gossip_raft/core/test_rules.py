@@ -57,10 +57,10 @@ def test_a_vote_is_given_once_a_term_and_repeated_to_the_same_candidate() -> Non
 
 def test_a_pre_vote_is_refused_by_whoever_hears_a_leader() -> None:
     ask = RequestVote(Term(2), at(1, 1), pre_vote=True)
-    assert RULES.grants_pre_vote(ask, Term(1), at(1, 1), leader_is_recent=False)
-    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 1), leader_is_recent=True)
-    assert not RULES.grants_pre_vote(ask, Term(2), at(1, 1), leader_is_recent=False)
-    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 2), leader_is_recent=False)
+    assert RULES.grants_pre_vote(ask, Term(1), at(1, 1), has_live_leader=False)
+    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 1), has_live_leader=True)
+    assert not RULES.grants_pre_vote(ask, Term(2), at(1, 1), has_live_leader=False)
+    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 2), has_live_leader=False)
 
 
 def test_a_vote_of_an_older_election_does_not_count() -> None:
@@ -84,22 +84,22 @@ def test_a_term_is_seen_wherever_it_stands() -> None:
 
 def test_only_a_leaders_own_word_of_our_term_is_evidence_of_it() -> None:
     own_word = structs.replace(record(A), leader=A)
-    assert RULES.is_leader_evidence(own_word, Term(1))
-    assert not RULES.is_leader_evidence(own_word, Term(2))
-    assert not RULES.is_leader_evidence(structs.replace(own_word, node=B), Term(1))
+    assert RULES.claims_leadership(own_word, Term(1))
+    assert not RULES.claims_leadership(own_word, Term(2))
+    assert not RULES.claims_leadership(structs.replace(own_word, node=B), Term(1))
 
 
 def test_contact_counts_only_in_both_directions_and_in_the_leaders_term() -> None:
     near = record(B)
-    assert RULES.is_contact(near, Term(1), hears=True)
-    assert not RULES.is_contact(near, Term(2), hears=True)
-    assert not RULES.is_contact(near, Term(1), hears=False)
-    assert not RULES.is_contact(None, Term(1), hears=True)
+    assert RULES.is_active_peer(near, Term(1), hears_us=True)
+    assert not RULES.is_active_peer(near, Term(2), hears_us=True)
+    assert not RULES.is_active_peer(near, Term(1), hears_us=False)
+    assert not RULES.is_active_peer(None, Term(1), hears_us=True)
 
 
 def test_a_leader_asks_directly_whom_it_has_not_met_for_half_a_time_out() -> None:
-    assert not RULES.is_asked_directly(Nanos(4), Nanos(10))
-    assert RULES.is_asked_directly(Nanos(5), Nanos(10))
+    assert not RULES.needs_direct_heartbeat(Nanos(4), Nanos(10))
+    assert RULES.needs_direct_heartbeat(Nanos(5), Nanos(10))
 
 
 def test_a_position_counts_only_if_record_and_entry_are_of_the_leaders_term() -> None:
@@ -150,7 +150,7 @@ def chosen(
     leader: GossipRecord | None = None,
     distances: Mapping[NodeId, Nanos] = MappingProxyType({}),
 ) -> NodeId | None:
-    return RULES.chooses_sync_source(own, leader, candidates, distances, lag_max=2)
+    return RULES.choose_sync_source(own, leader, candidates, distances, lag_max=2)
 
 
 def test_the_leader_is_the_source_if_it_is_within_reach() -> None:
@@ -189,11 +189,11 @@ def test_only_half_the_way_is_much_nearer() -> None:
 
 
 def test_an_answer_that_is_due_is_waited_for_as_long_as_such_answers_took() -> None:
-    def patience(usual: int | None) -> Nanos:
+    def timeout(usual: int | None) -> Nanos:
         usually = None if usual is None else Nanos(usual)
-        return RULES.pull_patience(usually, least=Nanos(10), most=Nanos(100))
+        return RULES.pull_retry_timeout(usually, minimum=Nanos(10), maximum=Nanos(100))
 
-    assert [patience(usual) for usual in (None, 3, 30, 300)] == [100, 10, 30, 100]
+    assert [timeout(usual) for usual in (None, 3, 30, 300)] == [100, 10, 30, 100]
 
 
 def test_a_source_that_fell_behind_is_given_up() -> None:
@@ -202,21 +202,21 @@ def test_a_source_that_fell_behind_is_given_up() -> None:
 
 
 def test_a_sequence_not_above_the_newest_is_a_repeat() -> None:
-    assert RULES.is_repeat(3, 3)
-    assert RULES.is_repeat(2, 3)
-    assert not RULES.is_repeat(4, 3)
+    assert RULES.is_duplicate(3, 3)
+    assert RULES.is_duplicate(2, 3)
+    assert not RULES.is_duplicate(4, 3)
 
 
 def test_only_local_reads_are_served_from_the_applied_state() -> None:
-    assert RULES.reads_applied_state(Consistency.LOCAL)
-    assert not RULES.reads_applied_state(Consistency.LINEARIZABLE)
+    assert RULES.is_local_read(Consistency.LOCAL)
+    assert not RULES.is_local_read(Consistency.LINEARIZABLE)
 
 
 def test_a_leader_is_confirmed_by_a_majority_and_knows_the_commit_point_of_its_term() -> None:
     assert RULES.confirms_leadership(2, 3)
     assert not RULES.confirms_leadership(1, 3)
-    assert RULES.knows_commit_point(at(2, 4), Term(2))
-    assert not RULES.knows_commit_point(at(1, 4), Term(2))
+    assert RULES.has_committed_in_term(at(2, 4), Term(2))
+    assert not RULES.has_committed_in_term(at(1, 4), Term(2))
 
 
 # --- gossip ------------------------------------------------------------------------
@@ -260,11 +260,11 @@ def test_merging_never_goes_back_and_never_mixes(one: GossipRecord, other: Gossi
 
 
 def test_a_queue_has_room_up_to_its_limit_and_one_request_always_fits() -> None:
-    assert RULES.has_room(1, 2)
-    assert not RULES.has_room(2, 2)
-    assert RULES.has_room_for_bytes(0, 99, 10)
-    assert RULES.has_room_for_bytes(4, 6, 10)
-    assert not RULES.has_room_for_bytes(4, 7, 10)
+    assert RULES.has_capacity(1, 2)
+    assert not RULES.has_capacity(2, 2)
+    assert RULES.has_capacity_for(0, 99, 10)
+    assert RULES.has_capacity_for(4, 6, 10)
+    assert not RULES.has_capacity_for(4, 7, 10)
     assert RULES.is_too_large(11, 10)
     assert not RULES.is_too_large(10, 10)
 
@@ -276,9 +276,9 @@ def test_a_request_expires_when_nothing_is_left_of_its_time() -> None:
 
 
 def test_children_and_depth_are_limited_only_if_a_limit_is_set() -> None:
-    assert RULES.has_room_for_child(99, None)
-    assert RULES.has_room_for_child(1, 2)
-    assert not RULES.has_room_for_child(2, 2)
+    assert RULES.may_add_child(99, None)
+    assert RULES.may_add_child(1, 2)
+    assert not RULES.may_add_child(2, 2)
     assert RULES.may_chain_at(99, None)
     assert RULES.may_chain_at(2, 2)
     assert not RULES.may_chain_at(3, 2)
@@ -289,8 +289,8 @@ def test_a_node_that_lost_its_disk_is_in_no_quorum() -> None:
     lost = structs.replace(sound, recovering=True)
     assert RULES.counts_toward_commit(sound, Term(1))
     assert not RULES.counts_toward_commit(lost, Term(1))
-    assert RULES.is_contact(sound, Term(1), hears=True)
-    assert not RULES.is_contact(lost, Term(1), hears=True)
+    assert RULES.is_active_peer(sound, Term(1), hears_us=True)
+    assert not RULES.is_active_peer(lost, Term(1), hears_us=True)
 
 
 def test_a_node_that_lost_its_disk_votes_in_no_term_in_which_it_may_have_voted() -> None:
@@ -317,12 +317,12 @@ def test_only_a_higher_term_is_adopted_and_it_ends_every_leadership() -> None:
     assert RULES.adopts_term(message, Term(5), Term(4))
     assert not RULES.adopts_term(message, Term(5), Term(5))
     assert not RULES.adopts_term(message, Term(4), Term(5))
-    assert RULES.steps_down(message, leads=True)
+    assert RULES.steps_down(message, is_leader=True)
 
 
 def test_an_answer_belongs_to_the_election_that_asked_for_it() -> None:
-    assert RULES.is_of_election(RequestId(7), RequestId(7))
-    assert not RULES.is_of_election(RequestId(6), RequestId(7))
+    assert RULES.is_current_election(RequestId(7), RequestId(7))
+    assert not RULES.is_current_election(RequestId(6), RequestId(7))
 
 
 def test_an_election_time_out_is_drawn_between_its_limits() -> None:
@@ -332,30 +332,30 @@ def test_an_election_time_out_is_drawn_between_its_limits() -> None:
 
 
 def test_silence_is_minded_in_every_term() -> None:
-    assert RULES.minds_silence(Term(0))
-    assert RULES.minds_silence(Term(7))
+    assert RULES.campaigns_on_timeout(Term(0))
+    assert RULES.campaigns_on_timeout(Term(7))
 
 
 def test_a_leader_needs_a_majority_in_touch() -> None:
-    assert RULES.keeps_leading(3, 5)
-    assert not RULES.keeps_leading(2, 5)
+    assert RULES.has_active_quorum(3, 5)
+    assert not RULES.has_active_quorum(2, 5)
 
 
 def test_a_record_told_again_is_no_news() -> None:
-    assert not RULES.retelling_is_news()
+    assert not RULES.duplicate_proves_alive()
 
 
 def test_entries_are_given_only_after_the_very_entry_that_is_asked_for() -> None:
-    assert RULES.holds_what_is_asked(at(1, 2), at(1, 2), matched=False)
-    assert not RULES.holds_what_is_asked(at(1, 2), at(2, 2), matched=True)
-    assert not RULES.holds_what_is_asked(at(1, 2), None, matched=True)
+    assert RULES.log_matches(at(1, 2), at(1, 2), matched=False)
+    assert not RULES.log_matches(at(1, 2), at(2, 2), matched=True)
+    assert not RULES.log_matches(at(1, 2), None, matched=True)
 
 
 def test_a_client_waits_for_the_very_entry_and_hears_nothing_definite_when_leadership_ends() -> (
     None
 ):
-    assert RULES.awaited(at(2, 3)) != RULES.awaited(at(1, 3))
-    assert isinstance(RULES.answer_when_deposed(at(2, 3)), Lost)
+    assert RULES.waiter_key(at(2, 3)) != RULES.waiter_key(at(1, 3))
+    assert isinstance(RULES.answer_on_step_down(at(2, 3)), Lost)
 
 
 def test_an_answer_confirms_only_in_the_leaders_own_term() -> None:
@@ -373,18 +373,18 @@ def test_a_leader_has_stepped_down_when_its_own_record_says_so() -> None:
 
 def test_everything_is_saved_before_any_message_leaves() -> None:
     asks = RequestVote(Term(2), at(1, 1), pre_vote=False)
-    assert RULES.saves_first([Heartbeat(), asks])
-    assert RULES.saves_first([])
+    assert RULES.persists_before_send([Heartbeat(), asks])
+    assert RULES.persists_before_send([])
 
 
 def test_a_pull_is_answered_when_either_log_or_term_differs() -> None:
-    assert not RULES.ends_wait(at(1, 2), at(1, 2), Term(1), Term(1))
-    assert RULES.ends_wait(at(1, 2), at(1, 3), Term(1), Term(1))
-    assert RULES.ends_wait(at(1, 2), at(1, 1), Term(1), Term(1))
-    assert RULES.ends_wait(at(1, 2), at(2, 2), Term(1), Term(1))
-    assert RULES.ends_wait(at(1, 2), at(1, 2), Term(1), Term(2))
+    assert not RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 3), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 1), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(2, 2), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(2))
 
 
 def test_a_read_waits_for_all_that_is_committed_and_ends_with_the_leadership() -> None:
     assert RULES.read_index(LogIndex(5), applied=LogIndex(3)) == 5
-    assert RULES.reads_end_with_leadership()
+    assert RULES.drops_reads_on_step_down()

@@ -25,7 +25,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.journal import read_trace
-from hearsay.runs.verdict_file import of_verdict, sentence
+from hearsay.runs.verdict_file import exit_code_of, verdict_message
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
@@ -259,9 +259,11 @@ async def _missing(cluster: LiveCluster, acknowledged: Mapping[str, int]) -> tup
     keys = tuple(acknowledged)
     missing: list[str] = []
     for start in range(0, len(keys), KEYS_AT_ONCE):
-        asked = keys[start : start + KEYS_AT_ONCE]
-        found = await cluster.read(*asked)
-        missing += [k for k, value in zip(asked, found, strict=True) if value != acknowledged[k]]
+        requested = keys[start : start + KEYS_AT_ONCE]
+        found = await cluster.read(*requested)
+        missing += [
+            k for k, value in zip(requested, found, strict=True) if value != acknowledged[k]
+        ]
     return tuple(missing)
 
 
@@ -278,11 +280,11 @@ def main() -> ExitCode:
         f" {len(endured.deaths)} other deaths, {endured.damaged} damaged, {endured.robbed} robbed;"
         f" {len(endured.missing)} missing {endured.missing[:5]};"
         f" {endured.disagreement or 'all nodes have the same log'};"
-        f" {sentence(endured.verdict)}\n"
+        f" {verdict_message(endured.verdict)}\n"
     )
     if endured.missing or endured.deaths or endured.disagreement is not None:
         return ExitCode.INVALID
-    return of_verdict(endured.verdict)
+    return exit_code_of(endured.verdict)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 
 
 @contextmanager
@@ -21,7 +21,7 @@ def small_file_system(place: Path, mebibytes: int) -> Iterator[None]:
     mount = ["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(place)]
     if subprocess.run(mount, capture_output=True, check=False).returncode:
         # Only root may mount. Without root, test_storage_faults still tests a full disk by
-        # replacing ``Files``; the skipped test only repeats that on a real file system.
+        # replacing ``FileOps``; the skipped test only repeats that on a real file system.
         pytest.skip("no permission to mount a file system")
     try:
         yield
@@ -33,7 +33,7 @@ class Crash(BaseException):
     """Raised by a file operation to simulate a crash of the machine at that point."""
 
 
-class CrashingFiles(Files):
+class CrashingFiles(FileOps):
     """A file layer that simulates a crash at one operation; ``at`` is its index, from 0.
 
     If that operation is a write, half of it is done; any other is not done at all. If
@@ -57,20 +57,20 @@ class CrashingFiles(Files):
         self._paths[self._inode(file)] = path
         return file
 
-    def write(self, file: int, data: memoryview) -> int:
+    def write(self, fd: int, data: memoryview) -> int:
         if self.operations == self._at:
-            super().write(file, data[: len(data) // 2])
+            super().write(fd, data[: len(data) // 2])
         self._step()
-        return super().write(file, data)
+        return super().write(fd, data)
 
-    def sync(self, file: int) -> None:
+    def sync(self, fd: int) -> None:
         self._step()
-        super().sync(file)
-        self._synced[self._inode(file)] = os.fstat(file).st_size
+        super().sync(fd)
+        self._synced[self._inode(fd)] = os.fstat(fd).st_size
 
-    def truncate(self, file: int, size: int) -> None:
+    def truncate(self, fd: int, size_bytes: int) -> None:
         self._step()
-        super().truncate(file, size)
+        super().truncate(fd, size_bytes)
 
     def rename(self, source: Path, target: Path) -> None:
         self._step()
@@ -114,7 +114,7 @@ class CrashingFiles(Files):
         return os.fstat(file).st_ino
 
 
-class SmallDisk(Files):
+class SmallDisk(FileOps):
     """A disk with ``room`` bytes left; writes and reservations use them, deletions free them."""
 
     def __init__(self, room: int) -> None:
@@ -123,23 +123,23 @@ class SmallDisk(Files):
         self.syncs = 0
         self._reserved = 0
 
-    def write(self, file: int, data: memoryview) -> int:
+    def write(self, fd: int, data: memoryview) -> int:
         fits = min(self.room, len(data))
         if not fits:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self.room -= fits
-        return super().write(file, data[:fits])
+        return super().write(fd, data[:fits])
 
-    def truncate(self, file: int, size: int) -> None:
-        self.room += os.fstat(file).st_size - size
-        super().truncate(file, size)
+    def truncate(self, fd: int, size_bytes: int) -> None:
+        self.room += os.fstat(fd).st_size - size_bytes
+        super().truncate(fd, size_bytes)
 
-    def reserve(self, file: int, size: int) -> None:
-        del file
-        if self.room < size:
+    def reserve(self, fd: int, size_bytes: int) -> None:
+        del fd
+        if self.room < size_bytes:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        self.room -= size
-        self._reserved = size
+        self.room -= size_bytes
+        self._reserved = size_bytes
 
     def remove(self, path: Path) -> None:
         if path.name == "ballast":
@@ -149,8 +149,8 @@ class SmallDisk(Files):
             self.room += path.stat().st_size
         super().remove(path)
 
-    def sync(self, file: int) -> None:
+    def sync(self, fd: int) -> None:
         self.syncs += 1
         if self.sync_error is not None:
             raise OSError(self.sync_error, os.strerror(self.sync_error))
-        super().sync(file)
+        super().sync(fd)

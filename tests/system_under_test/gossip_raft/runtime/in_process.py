@@ -14,7 +14,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
-from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonLines
+from hearsay.system_under_test.gossip_raft.runtime.server_log import JsonFormatter
 
 NOBODY = "127.0.0.1:1"
 
@@ -45,7 +45,7 @@ async def node_in_process(
     configuration = Configuration(directory / FILE_NAME, "test", addresses)
     data = DataDirectory(directory)
     handler = logging.FileHandler(data.server_log)
-    handler.setFormatter(JsonLines())
+    handler.setFormatter(JsonFormatter())
     root = logging.getLogger()
     root.addHandler(handler)
     level = root.level

@@ -18,8 +18,8 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallRefused,
-    Ending,
     Execute,
     Request,
     SessionTimeouts,
@@ -43,7 +43,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -66,7 +66,7 @@ class LiveCluster:
         self._ports = {NodeId(f"n{number}"): ReservedPort() for number in range(size)}
         self.addresses = {node: port.address for node, port in self._ports.items()}
         self.directory = directory
-        self.deaths: asyncio.Queue[Death] = asyncio.Queue()
+        self.deaths: asyncio.Queue[UnexpectedExit] = asyncio.Queue()
         self.processes = ClusterProcesses(
             "test",
             [
@@ -132,7 +132,7 @@ class LiveCluster:
         for node in self.addresses:
             message = Message("test", node, RequestId(1), Term(0), (), GetStatus())
             try:
-                body = (await connections.ask(message, 2.0)).body
+                body = (await connections.request(message, 2.0)).body
             except LiveError:
                 continue
             assert isinstance(body, Status)
@@ -141,7 +141,7 @@ class LiveCluster:
         return statuses
 
     async def _answer(self, request: Request, contact: str) -> Results | Values:
-        ending: Ending | None = None
+        ending: CallOutcome | None = None
         for _ in range(10):
             client = self.client(contact)
             try:

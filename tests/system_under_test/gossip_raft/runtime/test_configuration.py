@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.system_under_test.gossip_raft.core.config import Heartbeats, Shape
+from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode, ReplicationShape
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     load_configuration,
     parse_configuration,
@@ -66,11 +66,11 @@ def test_timing_reaches_the_node() -> None:
 
 def test_topology_reaches_the_node() -> None:
     config = parse_configuration(json.dumps(document()), FILE).node_config(NodeId("n1"))
-    assert (config.heartbeats, config.shape) == (Heartbeats.GOSSIP, Shape.CHAINED)
+    assert (config.heartbeats, config.shape) == (HeartbeatMode.GOSSIP, ReplicationShape.CHAINED)
     assert (config.children_max, config.depth_max) == (3, None)
     star = document(topology={"heartbeats": "plain", "shape": "star"})
     config = parse_configuration(json.dumps(star), FILE).node_config(NodeId("n1"))
-    assert (config.heartbeats, config.shape) == (Heartbeats.PLAIN, Shape.STAR)
+    assert (config.heartbeats, config.shape) == (HeartbeatMode.PLAIN, ReplicationShape.STAR)
 
 
 def test_a_topology_that_makes_no_sense_is_the_files_fault() -> None:

@@ -243,8 +243,8 @@ async def test_a_strangers_term_is_not_heeded_unless_its_log_is_longer(node: Nod
         (LONG, "n7", True),  # With a longer log, n7 may be a member (PROTOCOL D12).
     ):
         gossip = record(said_of, last, term=99)
-        said = Message("n7", "n0", RequestId(1), Term(99), (gossip,), Heartbeat())
-        data = Codec("test").encode(said).SerializeToString()
+        message = Message("n7", "n0", RequestId(1), Term(99), (gossip,), Heartbeat())
+        data = Codec("test").encode(message).SerializeToString()
         if heeded:
             await send(node, BY_NAME["HeartbeatRPC"].path, data)
         else:

@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Administrator
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
@@ -104,26 +104,26 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None
         await cluster.write(Put("x", 1))
         address = (await n3.start()).address
         writers = [Writer(f"w{number}", cluster, address) for number in range(4)]
-        async with Administrator(cluster.addresses, "test") as admin:
-            first, _ = await admin.leader()
+        async with AdminClient(cluster.addresses, "test") as admin:
+            first, _ = await admin.wait_for_leader()
             await progress(writers)
-            assert isinstance(await admin.ask(AddServer(N3, address), TIME_S), Results)
+            assert isinstance(await admin.request(AddServer(N3, address), TIME_S), Results)
             async with asyncio.timeout(TIME_S):
-                await admin.voter(N3)
-            again = await admin.ask(AddServer(N3, address), TIME_S)
+                await admin.wait_for_voter(N3)
+            again = await admin.request(AddServer(N3, address), TIME_S)
             assert again == Unavailable("n3 is already a member")
             await progress(writers)
 
-            assert isinstance(await admin.ask(RemoveServer(first), TIME_S), Results)
-            second, status = await admin.leader()
+            assert isinstance(await admin.request(RemoveServer(first), TIME_S), Results)
+            second, status = await admin.wait_for_leader()
             assert second != first
             assert first not in status.membership.members
             await cluster.processes.nodes[first].terminate()
             await progress(writers)
 
             if second != N3:
-                assert isinstance(await admin.ask(TransferLeadership(N3), TIME_S), Results)
-                second, _ = await admin.leader()
+                assert isinstance(await admin.request(TransferLeadership(N3), TIME_S), Results)
+                second, _ = await admin.wait_for_leader()
                 assert second == N3
             await progress(writers)
             # Two of three are left, led by n3, which no configuration file names.
@@ -147,10 +147,10 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None
 async def test_a_leader_that_is_shut_down_hands_over_first(tmp_path: Path) -> None:
     async with live_cluster(tmp_path) as cluster:
         await cluster.write(Put("x", 1))
-        async with Administrator(cluster.addresses, "test") as admin:
-            first, before = await admin.leader()
+        async with AdminClient(cluster.addresses, "test") as admin:
+            first, before = await admin.wait_for_leader()
             assert await cluster.processes.nodes[first].terminate() == 0
-            second, after = await admin.leader()
+            second, after = await admin.wait_for_leader()
         assert second != first
         assert after.term == before.term + 1
     events = cluster.trace(second)
@@ -163,7 +163,7 @@ async def test_a_leader_that_is_shut_down_hands_over_first(tmp_path: Path) -> No
 async def test_an_administrator_that_finds_no_leader_has_asked_nothing(tmp_path: Path) -> None:
     async with (
         live_cluster(tmp_path, size=1) as cluster,
-        Administrator({N3: cluster.addresses[NodeId("n0")]}, "test") as admin,
+        AdminClient({N3: cluster.addresses[NodeId("n0")]}, "test") as admin,
     ):
         with pytest.raises(NotConnected, match="no leader of test was found in time"):
-            await admin.ask(RemoveServer(N3), 1.0)
+            await admin.request(RemoveServer(N3), 1.0)

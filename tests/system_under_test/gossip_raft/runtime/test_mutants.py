@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
-from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
@@ -53,8 +53,8 @@ def test_a_bug_is_described_and_replaces_exactly_one_part(bug: str) -> None:
     assert bug not in CATALOGUE
     assert mutant.summary.endswith(".")
     for heading in ("Mechanism: ", "Needs: ", "Revealed by: "):
-        assert heading in (mutant.part.__doc__ or "")
-    assert {with_bug(part, bug) for part in PARTS} - set(PARTS) == {mutant.part}
+        assert heading in (mutant.component.__doc__ or "")
+    assert {with_bug(part, bug) for part in PARTS} - set(PARTS) == {mutant.component}
 
 
 @pytest.mark.parametrize("bug", [None, "stale-read"])
@@ -106,9 +106,9 @@ async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
 ) -> None:
     async with FakeNode(None, silent=True).serving() as node:
         connections = with_bug(Connections, bug)({N0: node.address}, "test")
-        assert await connections._peer(N0).connected(timeout_s=30)
+        assert await connections._peer(N0).wait_connected(timeout_s=30)
         with pytest.raises(error):
-            await connections.ask(QUESTION, 1.0)
+            await connections.request(QUESTION, 1.0)
         async with asyncio.timeout(10):
             await node.was_asked.wait()
         await connections.close()
@@ -122,7 +122,7 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
         configuration = Configuration(tmp_path / FILE_NAME, "test", {N0: node.address})
         timeouts = SessionTimeouts(operation=Nanos(SECOND))
         gateway = with_bug(GatewayService, bug)(configuration, timeouts)
-        assert await gateway._connections._peer(N0).connected(timeout_s=30)
+        assert await gateway._connections._peer(N0).wait_connected(timeout_s=30)
         assert isinstance(await gateway.execute(Execute((Raw("{}"),))), CallTimedOut)
         await gateway.close()
     sent = {message.body.session for message in node.asked if isinstance(message.body, PutEntries)}
@@ -130,7 +130,7 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
 
 
 @contextmanager
-def storage_in(path: Path, bug: str | None, files: Files | None = None) -> Iterator[FileStorage]:
+def storage_in(path: Path, bug: str | None, files: FileOps | None = None) -> Iterator[FileStorage]:
     with closing(DataDirectory(path)) as directory:
         storage = with_bug(FileStorage, bug)(
             directory, Owner("test", N0), lambda error: pytest.fail(str(error)), files=files

@@ -27,7 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk import storage as storage_module
-from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import Files
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, StorageError
 from tests.system_under_test.gossip_raft.runtime.failing_files import (
@@ -74,13 +74,13 @@ def states() -> list[DurableState]:
     return states
 
 
-def opened(path: Path, files: Files | None = None, rebuild_as: int | None = None) -> FileStorage:
+def opened(path: Path, files: FileOps | None = None, rebuild_as: int | None = None) -> FileStorage:
     def on_error(error: StorageError) -> None:
         raise error
 
     number = None if rebuild_as is None else Incarnation(rebuild_as)
     directory = DataDirectory(path)
-    return FileStorage(directory, OWNER, on_error, files=files, rebuild_as=number)
+    return FileStorage(directory, OWNER, on_error, files=files, rebuild_incarnation=number)
 
 
 def close(storage: FileStorage) -> None:
@@ -253,7 +253,7 @@ def test_a_crash_while_rebuilding_never_leaves_a_node_that_does_not_know(
 class Heard:
     """A ``FileStorage`` whose callbacks are recorded: its errors, and whether its disk is full."""
 
-    def __init__(self, path: Path, files: Files) -> None:
+    def __init__(self, path: Path, files: FileOps) -> None:
         self.full: list[bool] = []
         self.errors: list[StorageError] = []
         self._event = asyncio.Event()
@@ -367,7 +367,7 @@ async def test_a_failed_sync_is_never_repeated(tmp_path: Path, number: int) -> N
 
 
 def test_a_disk_that_cannot_be_written_is_refused_at_start(tmp_path: Path) -> None:
-    class ReadOnly(Files):
+    class ReadOnly(FileOps):
         def open(self, path: Path, flags: int) -> int:
             if flags & os.O_RDWR:
                 raise OSError(errno.EROFS, os.strerror(errno.EROFS), str(path))
@@ -393,7 +393,7 @@ async def test_a_disk_that_is_really_full_recovers_when_space_returns(
 ) -> None:
     monkeypatch.setattr(storage_module, "RETRY_S", 0.01)
     (tiny_disk / "filler").write_bytes(bytes(1024 * 1024))
-    heard = Heard(tiny_disk / "n0", Files())
+    heard = Heard(tiny_disk / "n0", FileOps())
     heard.storage.load()
     big, index = "x" * 100_000, 0
     while not heard.full:

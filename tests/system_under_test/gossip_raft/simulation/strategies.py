@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from hypothesis import strategies as st
 
 from hearsay.base.names import MS
-from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, ClusterOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
+from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 
 
@@ -50,23 +50,23 @@ def _timeouts() -> st.SearchStrategy[dict[str, int]]:
     )
 
 
-def weathers() -> st.SearchStrategy[MessageOdds]:
+def weathers() -> st.SearchStrategy[LinkNoise]:
     """Generate rates of message loss, duplication and delay that let a cluster make progress."""
     probability = st.sampled_from((0.0, 0.01, 0.05))
-    return st.builds(MessageOdds, loss=probability, duplication=probability, straggling=probability)
+    return st.builds(LinkNoise, loss=probability, duplication=probability, straggling=probability)
 
 
-def world_options() -> st.SearchStrategy[WorldOptions]:
+def world_options() -> st.SearchStrategy[ClusterOptions]:
     """Generate worlds of 3 to 5 nodes."""
     return st.builds(
-        WorldOptions,
+        ClusterOptions,
         nodes=st.integers(3, 5),
         node=node_settings(),
         network=st.builds(
             NetworkOptions,
             latency_max_ns=st.sampled_from((2 * MS, 10 * MS, 40 * MS)),
             jitter=st.sampled_from((0.2, 1.0, 5.0)),
-            weather=weathers(),
+            link_noise=weathers(),
         ),
         disk=st.builds(DiskOptions, sync_max_ns=st.sampled_from((1 * MS, 10 * MS, 50 * MS))),
         clock=st.builds(ClockOptions, drift_max_ppm=st.sampled_from((0, 100, 4_000))),

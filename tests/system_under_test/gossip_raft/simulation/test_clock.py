@@ -6,13 +6,13 @@ import random
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
-from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock, Wake
+from hearsay.system_under_test.gossip_raft.simulation.clock import NodeTimer, SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 
 def test_a_drifting_clock_gains_what_it_was_told() -> None:
     scheduler = Scheduler()
-    clock = SimulatedClock(scheduler, offset=7, drift_ppm=100)
+    clock = SimulatedClock(scheduler, offset_ns=7, drift_ppm=100)
     scheduler.run_for(10 * SECOND)
     assert clock.now() == 7 + 10 * SECOND + 1_000_000
 
@@ -63,16 +63,16 @@ def test_a_wake_up_comes_as_soon_as_the_clock_shows_its_time() -> None:
     for seed in range(50):
         rng, scheduler = random.Random(seed), Scheduler()
         clock = SimulatedClock(scheduler, drift_ppm=rng.randint(-500_000, 500_000))
-        wake, woken = Wake(scheduler, clock), list[tuple[int, int]]()
-        asked = Nanos(clock.now() + 5 * SECOND)
-        wake.at(asked, lambda: woken.append((scheduler.now, clock.now())))  # noqa: B023
+        wake, woken = NodeTimer(scheduler, clock), list[tuple[int, int]]()
+        requested = Nanos(clock.now() + 5 * SECOND)
+        wake.at(requested, lambda: woken.append((scheduler.now, clock.now())))  # noqa: B023
         for _ in range(rng.randrange(4)):
             scheduler.run_for(rng.randrange(SECOND // 2))
             clock.impose(rng.choice((Bumped, Drifting))(rng.randint(-400_000, 400_000)))
-            wake.clock_changed()
+            wake.reschedule()
         scheduler.run_for(60 * SECOND)
         ((at, shown),) = woken
-        assert asked <= shown <= asked + 400_000 + 2, f"seed {seed}: woken at {at}"
+        assert requested <= shown <= requested + 400_000 + 2, f"seed {seed}: woken at {at}"
 
 
 def test_a_clock_that_is_off_is_set_right_again() -> None:

@@ -13,10 +13,13 @@ from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.inject import Injected, heal_all, inject, undo
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
 from tests.system_under_test.gossip_raft.watched import done
 
 
@@ -25,14 +28,14 @@ def cluster_of(
 ) -> SimulatedCluster:
     """Simulate a cluster until it is settled and has a leader."""
     rng = random.Random(seed)
-    options = WorldOptions(nodes=nodes, node=settings)
+    options = ClusterOptions(nodes=nodes, node=settings)
     cluster = SimulatedCluster(options, lambda _: random.Random(rng.getrandbits(64)))
     cluster.scheduler.run_for(10 * SECOND)
     return cluster
 
 
-def break_with(cluster: SimulatedCluster, fault: Fault) -> Injected:
-    return done(inject(fault, Parts.of(cluster), random.Random(1)))
+def break_with(cluster: SimulatedCluster, fault: Fault) -> InjectedFault:
+    return done(inject(fault, Controls.of(cluster), random.Random(1)))
 
 
 def voters(cluster: SimulatedCluster) -> set[NodeId]:
@@ -48,8 +51,8 @@ def test_a_removed_leader_and_a_removed_minority_come_back_as_voters() -> None:
         assert removed.detail.endswith("; ".join(f"{node} was removed" for node in removed.nodes))
         cluster.scheduler.run_for(5 * SECOND)
         assert voters(cluster) == set(cluster.nodes) - set(removed.nodes)
-        said = done(undo(removed, Parts.of(cluster)))
-        assert said.words == "; ".join(f"{node} was added" for node in removed.nodes)
+        message = done(undo(removed, Controls.of(cluster)))
+        assert message.description == "; ".join(f"{node} was added" for node in removed.nodes)
         cluster.scheduler.run_for(5 * SECOND)
         assert voters(cluster) == set(cluster.nodes)
 
@@ -72,7 +75,7 @@ def test_healing_readmits_when_nobody_could_do_it_before() -> None:
     break_with(cluster, Kill(Named((leader,))))
     cluster.scheduler.run_for(5 * SECOND)
     assert done(cluster.readmit(cluster.nodes)) == "not every node rejoined the cluster in time"
-    assert f"{removed} was added" in done(heal_all(Parts.of(cluster)))
+    assert f"{removed} was added" in done(heal_all(Controls.of(cluster)))
     cluster.scheduler.run_for(5 * SECOND)
     assert voters(cluster) == set(cluster.nodes)
     assert done(cluster.readmit(cluster.nodes)) == ""
@@ -87,13 +90,17 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
         f"skipped: only {leader} of the other voters would still have all data, and a majority"
         " is needed"
     )
-    assert done(cluster.remove(second)).words == done(cluster.lose_disk(second)).words == refusal
+    assert (
+        done(cluster.remove(second)).description
+        == done(cluster.wipe_disk(second)).description
+        == refusal
+    )
     done(cluster.start(first))
-    assert done(cluster.remove(second)).words == f"{second} was removed"
+    assert done(cluster.remove(second)).description == f"{second} was removed"
     # With only two voters, neither may lose its disk, but the removed node may.
-    assert done(cluster.corrupt(first, "flip-bit", "")).words == refusal
-    assert done(cluster.lose_disk(second)).words == "deleted all data on the disk"
-    assert f"{second} was added" in done(heal_all(Parts.of(cluster)))
+    assert done(cluster.corrupt(first, "flip-bit", "")).description == refusal
+    assert done(cluster.wipe_disk(second)).description == "deleted all data on the disk"
+    assert f"{second} was added" in done(heal_all(Controls.of(cluster)))
     cluster.scheduler.run_for(10 * SECOND)
     assert voters(cluster) == set(cluster.nodes)
 
@@ -109,10 +116,10 @@ def test_node_that_lost_its_disk_votes_again_however_heartbeats_go(
     cluster = cluster_of(3, settings=settings)
     leader = done(cluster.leader())
     lost = next(node for node in cluster.nodes if node != leader)
-    assert done(cluster.lose_disk(lost)).words == "deleted all data on the disk"
+    assert done(cluster.wipe_disk(lost)).description == "deleted all data on the disk"
     done(cluster.start(lost))
     cluster.scheduler.run_for(10 * SECOND)
-    assert not cluster.lives[lost].host.node.recovering
+    assert not cluster.processes[lost].host.node.recovering
     assert voters(cluster) == set(cluster.nodes)
 
 
@@ -131,10 +138,10 @@ def test_messages_for_a_paused_node_come_in_no_order_and_none_is_lost() -> None:
     for seed in range(5):
         cluster = cluster_of(3, seed)
         node = cluster.nodes[0]
-        life, came = cluster.lives[node], list[int]()
+        life, came = cluster.processes[node], list[int]()
         done(cluster.pause(node))
         for number in range(6):
-            life._waiting.append((came.append, number))
+            life._deferred.append((came.append, number))
         done(cluster.resume(node))
         assert sorted(came) == list(range(6))
         orders.add(tuple(came))

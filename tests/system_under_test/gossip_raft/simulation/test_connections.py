@@ -7,7 +7,7 @@ import random
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import (
-    Crowded,
+    ConnectionLimit,
     HalfOpen,
     Refusing,
     RpcFault,
@@ -16,14 +16,17 @@ from hearsay.nemesis.links.conditions import (
 )
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallRefused,
     CallTimedOut,
-    Ending,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
 from tests.system_under_test.gossip_raft.watched import done
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
@@ -37,23 +40,25 @@ class Alone:
     def __init__(self) -> None:
         rng = random.Random(1)
         self.cluster = SimulatedCluster(
-            WorldOptions(nodes=1), lambda _: random.Random(rng.getrandbits(64))
+            ClusterOptions(nodes=1), lambda _: random.Random(rng.getrandbits(64))
         )
         self.cluster.scheduler.run_for(5 * SECOND)
         (self.node,) = self.cluster.nodes
         self.there, self.back = Link(CLIENTS, self.node), Link(self.node, CLIENTS)
         self._clients = 0
 
-    def ask(self, client: str | None = None) -> list[tuple[int, Ending]]:
+    def ask(self, client: str | None = None) -> list[tuple[int, CallOutcome]]:
         """Begin a read by a new client, optionally named ``client``; return an empty list.
 
-        When the read ends, the pair (duration, ``Ending``) is appended to that list.
+        When the read ends, the pair (duration, ``CallOutcome``) is appended to that list.
         """
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")
-        began, ended = self.cluster.scheduler.now, list[tuple[int, Ending]]()
-        asked = self.cluster.client(name, 0, PATIENCE)
-        asked.call(READ, lambda ending: ended.append((self.cluster.scheduler.now - began, ending)))
+        began, ended = self.cluster.scheduler.now, list[tuple[int, CallOutcome]]()
+        requested = self.cluster.client(name, 0, PATIENCE)
+        requested.call(
+            READ, lambda ending: ended.append((self.cluster.scheduler.now - began, ending))
+        )
         return ended
 
     def run(self, milliseconds: int = 1_000) -> None:
@@ -83,7 +88,7 @@ def test_a_refused_client_knows_that_nothing_was_executed() -> None:
 
 def test_a_crowded_node_answers_the_first_and_refuses_the_next() -> None:
     world = Alone()
-    done(world.cluster.impose([world.there], Crowded(1)))
+    done(world.cluster.impose([world.there], ConnectionLimit(1)))
     first, second = world.ask(), world.ask()
     world.run(11_000)
     assert isinstance(first[0][1], CallAnswered)
@@ -94,10 +99,10 @@ def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not
     world = Alone()
     world.cluster.client(ClientId("old"), 0, PATIENCE)
     done(world.cluster.impose([world.there], HalfOpen()))
-    waiting, asked = world.ask("old"), world.ask("new")
+    waiting, requested = world.ask("old"), world.ask("new")
     world.run(9_000)
     assert waiting == []
-    assert isinstance(asked[0][1], CallAnswered)
+    assert isinstance(requested[0][1], CallAnswered)
     world.run(2_000)
     assert isinstance(waiting[0][1], CallTimedOut)
 
@@ -111,13 +116,13 @@ def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> Non
         client = world.cluster.client(ClientId("p0"), 0, PATIENCE)
         client.call(READ, lambda _: None)
         world.run(500)
-        (asked,) = client.open_at(world.node)
+        (requested,) = client.in_flight_to(world.node)
         done(world.cluster.kill(world.node))
         if late_ms:
             world.run(late_ms - 1)
-            assert asked in client.open_at(world.node)
+            assert requested in client.in_flight_to(world.node)
             world.run(1)
-        assert asked not in client.open_at(world.node)
+        assert requested not in client.in_flight_to(world.node)
 
 
 def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None:

@@ -7,22 +7,22 @@ import random
 import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.nemesis.conditions import Moment
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.faults.clock import BumpClock, DriftClock, SkewClock, StrobeClock
-from hearsay.nemesis.faults.damage import FlipBit, LoseDisk
+from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
+from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
 from hearsay.nemesis.faults.disk import (
-    FailSync,
-    FillDisk,
-    LosePower,
-    ReadOnlyDisk,
-    SlowDisk,
-    TearLog,
+    CrashTorn,
+    DiskFailSync,
+    DiskFull,
+    DiskReadOnly,
+    DiskSlow,
+    PowerLoss,
 )
 from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
-from hearsay.nemesis.inject import Injected, heal_all, inject, undo
-from hearsay.nemesis.parts import Parts
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
+from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, Results, Unavailable
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
@@ -34,15 +34,15 @@ ENDING: tuple[Fault, ...] = (
     Kill(Follower()),
     Terminate(Leader()),
     Terminate(Follower()),
-    LosePower(Leader()),
-    LosePower(Follower(), torn=True),
-    TearLog(Leader()),
+    PowerLoss(Leader()),
+    PowerLoss(Follower(), torn=True),
+    CrashTorn(Leader()),
     FlipBit(Follower()),
-    LoseDisk(Leader()),
-    CrashAt(Leader(), Moment.PERSISTED),
-    CrashAt(Follower(), Moment.SEND, 3),
-    ReadOnlyDisk(Leader()),
-    FailSync(Follower()),
+    WipeDisk(Leader()),
+    CrashAt(Leader(), CrashMoment.PERSISTED),
+    CrashAt(Follower(), CrashMoment.SEND, 3),
+    DiskReadOnly(Leader()),
+    DiskFailSync(Follower()),
     ReplaceNode(Follower()),
 )
 FOUND = {
@@ -71,13 +71,13 @@ class Writing(WatchedCluster):
             self.ask(leader, PutEntries(session, (Append("x", self.writes),)))
         super().run(milliseconds)
 
-    def broken_with(self, fault: Fault, held: tuple[Injected, ...] = ()) -> Injected:
-        return done(inject(fault, Parts.of(self), random.Random(1), held))
+    def broken_with(self, fault: Fault, held: tuple[InjectedFault, ...] = ()) -> InjectedFault:
+        return done(inject(fault, Controls.of(self), random.Random(1), held))
 
     def settles(self) -> bool:
         for _ in range(100):
             self.run(100)
-            recovering = any(life.host.node.recovering for life in self.lives.values())
+            recovering = any(life.host.node.recovering for life in self.processes.values())
             if not recovering and len(self.statuses()) == len(self.nodes):
                 super().run(1_000)
                 return self.everybody_applied_the_same()
@@ -95,11 +95,11 @@ def test_faults_that_end_a_process_end_it_and_it_comes_back(fault: Fault) -> Non
     (node,) = injected.nodes
     for _ in range(10):
         cluster.run(100)
-    assert not cluster.lives[node].alive
-    undone = done(undo(injected, Parts.of(cluster)))
-    assert node in undone.words
+    assert not cluster.processes[node].alive
+    undone = done(undo(injected, Controls.of(cluster)))
+    assert node in undone.description
     assert undone.effect, undone
-    assert cluster.lives[node].alive
+    assert cluster.processes[node].alive
     if (found := FOUND.get(kind_of(fault))) is not None:
         assert found in cluster.repairs[node][-1]
     assert cluster.settles()
@@ -115,22 +115,22 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     cluster = Writing()
     injected = cluster.broken_with(Pause(Follower()))
     (node,) = injected.nodes
-    last = cluster.lives[node].host.node.status.last
+    last = cluster.processes[node].host.node.status.last
     for _ in range(5):
         cluster.run(50)
-    assert cluster.lives[node].host.node.status.last == last
-    done(undo(injected, Parts.of(cluster)))
+    assert cluster.processes[node].host.node.status.last == last
+    done(undo(injected, Controls.of(cluster)))
     assert cluster.settles()
 
 
 @pytest.mark.parametrize(
     ("fault", "after", "healed"),
     [
-        (BumpClock(Named((N0,)), 3 * SECOND), 3 * SECOND, 3 * SECOND),
-        (SkewClock(Named((N0,)), 300 * MS), 300 * MS, 0),
-        (DriftClock(Named((N0,)), 1_000_000), SECOND, SECOND),
-        (DriftClock(Named((N0,)), -250_000), -SECOND // 4, -SECOND // 4),
-        (StrobeClock(Named((N0,)), Nanos(700 * MS), Nanos(400 * MS)), 700 * MS, 0),
+        (ClockBump(Named((N0,)), 3 * SECOND), 3 * SECOND, 3 * SECOND),
+        (ClockSkew(Named((N0,)), 300 * MS), 300 * MS, 0),
+        (ClockRate(Named((N0,)), 1_000_000), SECOND, SECOND),
+        (ClockRate(Named((N0,)), -250_000), -SECOND // 4, -SECOND // 4),
+        (ClockStrobe(Named((N0,)), Nanos(700 * MS), Nanos(400 * MS)), 700 * MS, 0),
     ],
     ids=str,
 )
@@ -140,7 +140,7 @@ def test_a_clock_is_wrong_as_told_and_then_goes_on(fault: Fault, after: int, hea
     injected = cluster.broken_with(fault)
     cluster.run(1_000)
     assert cluster.off_ns(N0) - right == pytest.approx(after, abs=MS)
-    assert done(undo(injected, Parts.of(cluster))).effect
+    assert done(undo(injected, Controls.of(cluster))).effect
     cluster.run(2_000)
     assert cluster.off_ns(N0) - right == pytest.approx(healed, abs=MS)
     assert cluster.settles()
@@ -148,15 +148,15 @@ def test_a_clock_is_wrong_as_told_and_then_goes_on(fault: Fault, after: int, hea
 
 def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
     cluster = Writing()
-    first = cluster.broken_with(SlowDisk(All(), Nanos(50 * MS)))
-    second = cluster.broken_with(SlowDisk(All(), Nanos(60 * MS)), (first,))
+    first = cluster.broken_with(DiskSlow(All(), Nanos(50 * MS)))
+    second = cluster.broken_with(DiskSlow(All(), Nanos(60 * MS)), (first,))
     cluster.answers.clear()
     cluster.run(105)
     assert cluster.answers == []
     cluster.run(2_000)
     assert Results in map(type, cluster.answers)
-    assert done(undo(first, Parts.of(cluster))).effect
-    assert done(undo(second, Parts.of(cluster))).effect
+    assert done(undo(first, Controls.of(cluster))).effect
+    assert done(undo(second, Controls.of(cluster))).effect
     assert cluster.settles()
     cluster.answers.clear()
     cluster.run(100)
@@ -164,20 +164,20 @@ def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
 
 
 @pytest.mark.parametrize(
-    "fault", [SlowDisk(All(), Nanos(MS)), ReadOnlyDisk(Leader()), CrashAt(Leader())], ids=str
+    "fault", [DiskSlow(All(), Nanos(MS)), DiskReadOnly(Leader()), CrashAt(Leader())], ids=str
 )
 def test_fault_that_ends_before_it_met_anything_had_no_effect(fault: Fault) -> None:
     cluster = Writing()
-    assert done(undo(cluster.broken_with(fault), Parts.of(cluster))).effect is False
+    assert done(undo(cluster.broken_with(fault), Controls.of(cluster))).effect is False
 
 
 def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
     cluster = Writing()
-    full = cluster.broken_with(FillDisk(All()))
+    full = cluster.broken_with(DiskFull(All()))
     cluster.answers.clear()
     cluster.run(500)
     assert [type(answer) for answer in cluster.answers] == [Unavailable]
-    assert done(undo(full, Parts.of(cluster))).effect
+    assert done(undo(full, Controls.of(cluster))).effect
     cluster.run(1_000)
     assert Results in map(type, cluster.answers)
     assert cluster.settles()
@@ -189,22 +189,22 @@ def test_removed_node_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
     injected = cluster.broken_with(fault)
     (node,) = injected.nodes
     assert node not in cluster.statuses()[cluster.leading()].membership.voters
-    assert done(undo(injected, Parts.of(cluster))).words == f"{node} was added"
+    assert done(undo(injected, Controls.of(cluster))).description == f"{node} was added"
     assert cluster.settles()
     assert node in cluster.statuses()[cluster.leading()].membership.voters
 
 
 def test_faults_of_all_kinds_at_once_are_all_healed() -> None:
     cluster = Writing(5)
-    held: tuple[Injected, ...] = ()
+    held: tuple[InjectedFault, ...] = ()
     for fault in (
-        DriftClock(All(), 200_000),
-        SlowDisk(All(), Nanos(20 * MS)),
+        ClockRate(All(), 200_000),
+        DiskSlow(All(), Nanos(20 * MS)),
         RemoveNode(Follower()),
         Pause(Follower()),
-        FillDisk(Leader()),
+        DiskFull(Leader()),
     ):
         held += (cluster.broken_with(fault, held),)
         cluster.run(200)
-    done(heal_all(Parts.of(cluster)))
+    done(heal_all(Controls.of(cluster)))
     assert cluster.settles()

@@ -5,10 +5,10 @@ from __future__ import annotations
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
+    CallOutcome,
     CallRefused,
     CallTimedOut,
     ClientSession,
-    Ending,
     Execute,
     SessionTimeouts,
 )
@@ -47,7 +47,7 @@ class Caller:
     def __init__(self) -> None:
         self.scheduler = Scheduler()
         self.sent: list[Message] = []
-        self.ended: list[Ending] = []
+        self.ended: list[CallOutcome] = []
         timeouts = SessionTimeouts(attempt=Nanos(100 * MS), operation=Nanos(400 * MS))
         self.client = SimulatedClient(
             ClientSession(NAME, NODES, NODES[1], timeouts),
@@ -66,10 +66,10 @@ class Caller:
 
 def test_a_write_says_where_it_is_to_be_acknowledged_and_is_done_when_it_is() -> None:
     caller = Caller()
-    (asked,) = caller.sent
-    assert isinstance(asked.body, PutEntries)
-    assert (asked.target, asked.body.acknowledge_to) == ("n1", NAME)
-    caller.hear(Forwarded(NODES[0]), "n1", asked.request)
+    (requested,) = caller.sent
+    assert isinstance(requested.body, PutEntries)
+    assert (requested.target, requested.body.acknowledge_to) == ("n1", NAME)
+    caller.hear(Forwarded(NODES[0]), "n1", requested.request)
     assert caller.ended == []
     caller.acknowledge(DONE)
     assert caller.ended == [CallAnswered(DONE)]

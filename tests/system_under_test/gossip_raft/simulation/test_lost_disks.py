@@ -16,8 +16,8 @@ from tests.system_under_test.gossip_raft.watched import WatchedCluster, done
 class VotesAnyway(Rules):
     """Rules of a node that votes even after losing its disk, and with it its earlier votes."""
 
-    def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
-        del term, abstains, recovering
+    def may_vote(self, term: Term, recovery_term: Term, *, recovering: bool) -> bool:
+        del term, recovery_term, recovering
         return True
 
 
@@ -37,7 +37,7 @@ def acknowledged_then_lost(rules: type[Rules], *, unnoticed: bool) -> WatchedClu
 
     done(cluster.kill(leader))
     done(cluster.kill(holder))
-    cluster.disks[holder].lose(unnoticed=unnoticed)
+    cluster.disks[holder].wipe(unnoticed=unnoticed)
     done(cluster.start(holder))
     done(cluster.heal())
     cluster.run(5_000)
@@ -55,7 +55,7 @@ def test_a_majority_that_lost_a_disk_waits_for_whoever_holds_what_was_acknowledg
     cluster = acknowledged_then_lost(Rules, unnoticed=False)
     assert isinstance(judged(cluster), Valid)
     assert cluster.everybody_applied_the_same()
-    assert not any(life.host.node.recovering for life in cluster.lives.values())
+    assert not any(life.host.node.recovering for life in cluster.processes.values())
 
 
 @pytest.mark.parametrize(("rules", "unnoticed"), [(VotesAnyway, False), (Rules, True)])

@@ -14,7 +14,7 @@ from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import (
     Condition,
-    Crowded,
+    ConnectionLimit,
     Cut,
     Distribution,
     Flapping,
@@ -78,7 +78,7 @@ class World:
             nodes=(A, B),
             to_node=lambda node: partial(self._hear, node),
             to_clients=partial(self._hear, CLIENTS),
-            bounce=self._bounce,
+            on_reject=self._bounce,
         )
 
     def _hear(self, who: str, message: Message) -> None:
@@ -120,7 +120,7 @@ def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(world: 
     world.network.impose([AB], CUT)
     lost, back = world.send("a", "b", HEARTBEAT), world.send("b", "a", HEARTBEAT)
     assert world.run() == [back]
-    assert world.network.lift([AB], CUT).words == "dropped 2 messages on 1 link"
+    assert world.network.lift([AB], CUT).description == "dropped 2 messages on 1 link"
     assert world.passes()
     assert under_way != lost
 
@@ -129,22 +129,24 @@ def test_a_refusal_is_certain_and_meets_requests_only(world: World) -> None:
     client = Link(CLIENTS, "b")
     world.network.impose([AB, client], Refusing())
     world.send("a", "b", HEARTBEAT)
-    asked = world.send("p1", "b", READ)
+    requested = world.send("p1", "b", READ)
     reply = world.send("a", "b", HEARTBEAT_REPLY)
     assert world.run() == [reply]
-    assert (asked, True) in [(message.request, sure) for message, sure in world.bounced]
-    assert "refused 2 requests on 2 links" in world.network.lift([AB, client], Refusing()).words
+    assert (requested, True) in [(message.request, sure) for message, sure in world.bounced]
+    assert (
+        "refused 2 requests on 2 links" in world.network.lift([AB, client], Refusing()).description
+    )
     assert world.passes()
     assert world.run_one("p1", "b", READ) == 1
 
 
 def test_a_crowded_node_serves_those_who_came_first_until_one_of_them_goes(world: World) -> None:
     link = Link(CLIENTS, "b")
-    world.network.impose([link], Crowded(2), ("p1",))
+    world.network.impose([link], ConnectionLimit(2), ("p1",))
     assert [world.run_one(f"p{n}", "b", READ) for n in (3, 4, 1, 3)] == [1, 0, 1, 1]
     world.network.forget("p1")
     assert [world.run_one(f"p{n}", "b", READ) for n in (4, 5)] == [1, 0]
-    world.network.lift([link], Crowded(2))
+    world.network.lift([link], ConnectionLimit(2))
     assert world.run_one("p5", "b", READ) == 1
 
 
@@ -171,7 +173,7 @@ def test_whoever_was_connected_to_a_half_open_link_is_not_heard_and_others_are(
     assert world.run_one("p2", "b", READ) == 1
     assert not world.passes()
     assert world.run_one("a", "b", HEARTBEAT_REPLY) == 1
-    assert "dropped 1 message on 1 link" in world.network.lift([AB], HalfOpen()).words
+    assert "dropped 1 message on 1 link" in world.network.lift([AB], HalfOpen()).description
     assert world.passes()
 
 
@@ -224,7 +226,7 @@ def test_a_dropped_request_is_of_the_methods_named(world: World) -> None:
     assert not world.passes()
     assert world.run_one("a", "b", PULL) == 1
     assert world.run_one("b", "a", HEARTBEAT) == 1
-    assert "dropped 1 request on 1 link" in world.network.lift([AB], dropped).words
+    assert "dropped 1 request on 1 link" in world.network.lift([AB], dropped).description
     assert world.passes()
 
 
@@ -240,7 +242,9 @@ def test_a_request_arrives_whose_reply_is_dropped(world: World, client: bool) ->
     assert world.run() == []
     other = world.send("b", source, HEARTBEAT_REPLY, 99)
     assert world.run() == [other]
-    assert "dropped the reply to 1 request on 1 link" in world.network.lift([link], silent).words
+    assert (
+        "dropped the reply to 1 request on 1 link" in world.network.lift([link], silent).description
+    )
     number = world.send(source, "b", body)
     world.run()
     world.send("b", source, HEARTBEAT_REPLY, number)
@@ -313,9 +317,9 @@ def test_message_waiting_to_be_overtaken_goes_when_only_other_rpc_faults_are_lef
 def test_a_call_fails_and_nobody_can_be_sure_what_that_means(world: World) -> None:
     link = Link(CLIENTS, "b")
     world.network.impose([link], RpcFault(RpcFaultKind.FAIL))
-    asked = world.send("p1", "b", GetStatus())
+    requested = world.send("p1", "b", GetStatus())
     assert world.run() == []
-    assert [(message.request, sure) for message, sure in world.bounced] == [(asked, False)]
+    assert [(message.request, sure) for message, sure in world.bounced] == [(requested, False)]
 
 
 def test_conditions_are_lifted_one_by_one(world: World) -> None:
@@ -334,7 +338,7 @@ EVERY: tuple[Condition, ...] = (
     Throttled(1),
     HalfOpen(),
     SlowClose(Nanos(SECOND)),
-    Crowded(1),
+    ConnectionLimit(1),
     Flapping(Nanos(SECOND)),
     Lossy(loss=1.0),
     *(RpcFault(how) for how in RpcFaultKind),

@@ -8,15 +8,15 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 def test_events_due_at_one_instant_happen_in_the_order_in_which_they_were_planned() -> None:
     scheduler, seen = Scheduler(), list[str]()
     for name in "abc":
-        scheduler.at(5, seen.append, name)
-    scheduler.at(3, seen.append, "first")
+        scheduler.call_at(5, seen.append, name)
+    scheduler.call_at(3, seen.append, "first")
     scheduler.run_for(10)
-    assert (seen, scheduler.now, scheduler.events) == (["first", "a", "b", "c"], 10, 4)
+    assert (seen, scheduler.now, scheduler.events_run) == (["first", "a", "b", "c"], 10, 4)
 
 
 def test_event_not_yet_due_waits_and_time_stops_at_the_limit() -> None:
     scheduler, seen = Scheduler(), list[int]()
-    scheduler.at(11, seen.append, 1)
+    scheduler.call_at(11, seen.append, 1)
     scheduler.run_for(10)
     assert (seen, scheduler.now) == ([], 10)
     scheduler.run_for(1)
@@ -30,8 +30,8 @@ def test_the_world_goes_on_inside_of_what_happens() -> None:
         scheduler.run_for(5)
         seen.append("outer")
 
-    scheduler.at(1, outer)
-    scheduler.at(2, seen.append, "inner")
+    scheduler.call_at(1, outer)
+    scheduler.call_at(2, seen.append, "inner")
     scheduler.run_for(10)
     assert seen == ["inner", "outer"]
 
@@ -57,4 +57,4 @@ def test_a_timer_that_is_put_off_again_and_again_keeps_one_event_waiting() -> No
         timer.set(time)
     scheduler.run_for(5_000)
     assert woken == [1_999]
-    assert scheduler.events == 2
+    assert scheduler.events_run == 2

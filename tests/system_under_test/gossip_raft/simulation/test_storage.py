@@ -64,7 +64,7 @@ def test_only_synced_data_survives_a_power_loss() -> None:
     machine = Machine()
     machine.write(appending(1, 3))
     machine.begin(appending(4, 5))
-    machine.disk.power_lost()
+    machine.disk.on_power_loss()
     machine.scheduler.run_for(SECOND)
     assert machine.synced == 1
     assert machine.restarted() == DurableState(HARD, appending(1, 3).entries)
@@ -76,7 +76,7 @@ def test_write_of_a_killed_process_is_there_whole_or_not_at_all() -> None:
         machine = Machine(seed)
         machine.write(appending(1, 3))
         machine.begin(appending(4, 5))
-        machine.disk.process_killed()
+        machine.disk.on_process_kill()
         lengths.add(len(machine.restarted().log))
     assert lengths == {3, 5}
 
@@ -85,7 +85,7 @@ def test_a_torn_tail_is_cut_and_the_log_goes_on_after_it() -> None:
     machine = Machine()
     machine.write(appending(1, 3))
     machine.begin(appending(4, 5))
-    machine.disk.power_lost(torn=True)
+    machine.disk.on_power_loss(torn=True)
     assert machine.disk.open() == "the last record was incomplete"
     machine.write(appending(4, 4))
     assert len(machine.restarted().log) == 4
@@ -124,21 +124,21 @@ def test_a_flipped_bit_is_noticed_and_the_node_begins_anew_as_one_that_knows() -
     for seed in range(20):
         machine = Machine(seed)
         machine.write(appending(1, 3), appending(4, 4), appending(5, 5))
-        assert "flipped" in machine.disk.flip_bit().words
-        assert not machine.disk.is_sound
+        assert "flipped" in machine.disk.flip_bit().description
+        assert not machine.disk.is_intact
         assert "rebuilt" in machine.disk.open()
         state = machine.disk.load()
         assert (state.hard.recovering, state.log) == (True, ())
         assert state.hard.incarnation > HARD.incarnation
-        assert machine.disk.is_sound
+        assert machine.disk.is_intact
 
 
 def test_a_lost_disk_is_noticed_unless_it_shall_not_be() -> None:
     machine = Machine()
     machine.write(appending(1, 3))
-    machine.disk.lose()
+    machine.disk.wipe()
     assert machine.restarted().hard.recovering
-    machine.disk.lose(unnoticed=True)
+    machine.disk.wipe(unnoticed=True)
     assert machine.restarted() == DurableState()
 
 
@@ -159,7 +159,7 @@ def test_failed_sync_leaves_all_or_a_torn_tail() -> None:
         machine.disk.impose(FailingSync())
         with pytest.raises(SyncFailed):
             machine.write(appending(4, 6))
-        machine.disk.process_killed()
+        machine.disk.on_process_kill()
         found.add((machine.disk.open(), len(machine.disk.load().log)))
     assert found == {("", 6), ("the last record was incomplete", 3)}
 
@@ -173,7 +173,7 @@ def test_whoever_writes_on_after_a_failed_sync_leaves_a_hole_in_its_log() -> Non
         with pytest.raises(SyncFailed):
             machine.write(appending(4, 6))
         machine.write(appending(7, 7))
-        machine.disk.process_killed()
+        machine.disk.on_process_kill()
         problems.add("rebuilt" in machine.disk.open())
     assert problems == {True, False}
 

@@ -43,8 +43,8 @@ def cluster_up(data: Path, *arguments: str | Path) -> Iterator[tuple[subprocess.
     with subprocess.Popen(started, stdout=subprocess.PIPE, text=True) as up:
         try:
             assert up.stdout is not None
-            said = next(line for line in up.stdout if line.startswith("gateway"))
-            yield up, said.split()[1]
+            message = next(line for line in up.stdout if line.startswith("gateway"))
+            yield up, message.split()[1]
             descriptors = [pidfd_open(child) for child in children_of(up.pid)]
             assert descriptors
             up.send_signal(signal.SIGINT)

@@ -57,11 +57,11 @@ class Side:
     def learn(self, known: GossipRecord) -> GossipRecord:
         """Deliver a gossip record as if sent by the node that it describes; return the record."""
         own = (RequestId(1), Term(0), (known,), UpdatePosition())
-        self.gossip.hear(Message(known.node, self.state.id, *own))
+        self.gossip.on_message(Message(known.node, self.state.id, *own))
         return known
 
     def say(self, target: NodeId, body: Body, request: int = 1) -> Message:
-        self.gossip.depart(None)
+        self.gossip.refresh_own_record(None)
         return self.gossip.envelope(target, RequestId(request), body)
 
     def versions(self) -> dict[NodeId, tuple[int, int]]:
@@ -70,11 +70,11 @@ class Side:
 
 def exchange(one: Side, other: Side, request: int = 1) -> tuple[Message, Message]:
     """Exchange a heartbeat and its answer; return both."""
-    asked = one.say(other.state.id, HEARTBEAT, request)
-    other.gossip.hear(asked)
+    requested = one.say(other.state.id, HEARTBEAT, request)
+    other.gossip.on_message(requested)
     answered = other.say(one.state.id, HEARTBEAT_REPLY, request)
-    one.gossip.hear(answered)
-    return asked, answered
+    one.gossip.on_message(answered)
+    return requested, answered
 
 
 maps = st.dictionaries(st.sampled_from(REST), st.tuples(st.integers(1, 2), st.integers(1, 4))).map(
@@ -130,12 +130,12 @@ def test_that_it_was_sent_proves_nothing_that_it_was_answered_does() -> None:
     one, other = Side(A, [news]), Side(B)
     for request in (1, 2):  # Both messages are lost.
         assert news in one.say(B, UpdatePosition(), request).gossip
-    other.gossip.hear(one.say(B, UpdatePosition(), 3))
+    other.gossip.on_message(one.say(B, UpdatePosition(), 3))
     answer = other.say(A, UpdatePositionReply(), 3)
     assert news not in answer.gossip  # ``one`` has it already.
-    one.gossip.hear(structs.replace(answer, request=RequestId(2)))
+    one.gossip.on_message(structs.replace(answer, request=RequestId(2)))
     assert news in one.say(B, UpdatePosition(), 3).gossip
-    one.gossip.hear(answer)
+    one.gossip.on_message(answer)
     assert news not in one.say(B, UpdatePosition(), 4).gossip
     changed = one.learn(record(REST[0], 1, 2))
     assert changed in one.say(B, UpdatePosition(), 5).gossip
@@ -148,7 +148,7 @@ def test_a_node_that_starts_anew_is_told_everything_again() -> None:
     assert news not in one.say(B, UpdatePosition()).gossip
     anew = Side(B)
     anew.state.incarnation = Incarnation(2)
-    one.gossip.hear(anew.say(A, UpdatePosition()))
+    one.gossip.on_message(anew.say(A, UpdatePosition()))
     assert news in one.say(B, UpdatePosition()).gossip
 
 
@@ -159,14 +159,14 @@ def test_digest_from_a_former_life_does_not_count() -> None:
     late = other.say(A, HEARTBEAT)
     anew = Side(B)
     anew.state.incarnation = Incarnation(2)
-    one.gossip.hear(anew.say(A, UpdatePosition()))
-    one.gossip.hear(late)
+    one.gossip.on_message(anew.say(A, UpdatePosition()))
+    one.gossip.on_message(late)
     assert news in one.say(B, UpdatePosition()).gossip
 
 
 def test_an_answer_tells_only_the_beats_that_are_news_and_always_whom_it_takes_us_for() -> None:
     one, other = Side(A, [record(REST[0], 1, 1)]), Side(B)
     exchange(one, other)
-    asked, answered = exchange(one, other, request=2)
-    assert [known.node for known in asked.digest] == [A, B, REST[0]]
+    requested, answered = exchange(one, other, request=2)
+    assert [known.node for known in requested.digest] == [A, B, REST[0]]
     assert [known.node for known in answered.digest] == [B, A]

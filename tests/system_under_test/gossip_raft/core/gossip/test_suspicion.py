@@ -6,7 +6,7 @@ import random
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import Suspicion
+from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
@@ -27,7 +27,7 @@ class Watch:
             indirect_probes=probes,
         )
         self.state = NodeState(config, DurableState(), random.Random(1), Nanos(0), Rules())
-        self.suspicion = Suspicion(self.state)
+        self.suspicion = FailureDetector(self.state)
 
     def at(self, now: int, *alive: NodeId) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
         """Tick at time ``now``, with fresh news of the nodes in ``alive``.
@@ -36,7 +36,7 @@ class Watch:
         """
         self.state.now = Nanos(now)
         for node in alive:
-            self.suspicion.note(node)
+            self.suspicion.mark_alive(node)
         return self.suspicion.tick()
 
 
@@ -71,7 +71,7 @@ def test_news_refutes_at_once_and_what_comes_later_begins_anew() -> None:
     watch = Watch()
     watch.at(PATIENCE + 1, N2, N3, N4)
     watch.at(PATIENCE + TIMEOUT + 1, N2, N3, N4)
-    watch.suspicion.note(N1)
+    watch.suspicion.mark_alive(N1)
     assert not watch.suspicion.suspected
     assert not watch.suspicion.unreachable
     again = PATIENCE + TIMEOUT + 1 + PATIENCE + 1
@@ -87,13 +87,15 @@ def test_without_indirect_probes_suspicion_is_enough() -> None:
 
 def test_requester_of_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up() -> None:
     watch = Watch()
-    assert watch.suspicion.asked_to_probe(N1, N2)
-    assert watch.suspicion.asked_to_probe(N1, N3)
-    assert not watch.suspicion.asked_to_probe(N0, N2)  # This node is n0, and does not probe itself.
-    assert not watch.suspicion.asked_to_probe(NodeId("stranger"), N2)
-    assert watch.suspicion.askers_after(N4) == ()
-    assert watch.suspicion.askers_after(N1) == (N2, N3)
-    assert watch.suspicion.askers_after(N1) == ()
-    watch.suspicion.asked_to_probe(N1, N2)
+    assert watch.suspicion.accept_probe_request(N1, N2)
+    assert watch.suspicion.accept_probe_request(N1, N3)
+    assert not watch.suspicion.accept_probe_request(
+        N0, N2
+    )  # This node is n0, and does not probe itself.
+    assert not watch.suspicion.accept_probe_request(NodeId("stranger"), N2)
+    assert watch.suspicion.pop_probe_requesters(N4) == ()
+    assert watch.suspicion.pop_probe_requesters(N1) == (N2, N3)
+    assert watch.suspicion.pop_probe_requesters(N1) == ()
+    watch.suspicion.accept_probe_request(N1, N2)
     watch.state.now = Nanos(TIMEOUT + 1)
-    assert watch.suspicion.askers_after(N1) == ()
+    assert watch.suspicion.pop_probe_requesters(N1) == ()

@@ -127,10 +127,10 @@ def test_news_at_second_hand_binds_nobody_to_refuse_a_vote() -> None:
     ids=["says nothing", "is of an older term", "does not lead", "is another's"],
 )
 def test_only_the_leader_of_our_term_is_promised_anything(heartbeat: Message) -> None:
-    assert not RULES.promises(heartbeat, Term(1))
+    assert not RULES.grants_lease(heartbeat, Term(1))
     own_word = Message("n1", "n0", RequestId(1), Term(1), (leader_record(),), Heartbeat())
-    assert RULES.promises(own_word, Term(1))
-    assert not RULES.promises(own_word, Term(2))
+    assert RULES.grants_lease(own_word, Term(1))
+    assert not RULES.grants_lease(own_word, Term(2))
 
 
 def test_a_candidate_sent_by_the_leader_itself_releases_from_the_promise() -> None:
@@ -151,8 +151,8 @@ def leading() -> Scripted:
     node = Scripted()
     node.node.tick(Nanos(3_000 * MS))
     for pre_vote in (True, False):
-        asked = [m for m in node.drain() if isinstance(m.body, RequestVote)]
-        for message in asked:
+        requested = [m for m in node.drain() if isinstance(m.body, RequestVote)]
+        for message in requested:
             vote = Vote(Term(1), granted=True, pre_vote=pre_vote)
             term = 0 if pre_vote else 1
             number = message.request
@@ -172,8 +172,10 @@ READ = ReadKeys(("x",), Consistency.LEASE)
 
 
 def is_answered(node: Scripted, at: int) -> bool:
-    said = [m.body for m in node.hear(at, "reader", READ, term=0)]
-    return any(isinstance(body, Values) and body.consistency is READ.consistency for body in said)
+    message = [m.body for m in node.hear(at, "reader", READ, term=0)]
+    return any(
+        isinstance(body, Values) and body.consistency is READ.consistency for body in message
+    )
 
 
 def heartbeat_at(node: Scripted, at: int) -> int:
@@ -208,7 +210,7 @@ def test_a_lease_that_was_given_up_is_not_held_again_in_that_term() -> None:
     number = heartbeat_at(node, 3_100)
     node.hear(3_110, "n1", HeartbeatReply(), number=number)
     assert is_answered(node, 3_120)
-    node.node._reads.lease.give_up()
+    node.node._reads.lease.release()
     assert not is_answered(node, 3_130)
     number = heartbeat_at(node, 3_200)
     assert not node.node._reads.lease.is_held
@@ -218,7 +220,7 @@ def test_a_lease_that_was_given_up_is_not_held_again_in_that_term() -> None:
 def test_a_lease_ends_before_the_promise_even_on_a_clock_faster_by_the_drift(
     promise: int, drift: int
 ) -> None:
-    lease = RULES.lease_length(Nanos(promise), drift)
+    lease = RULES.lease_duration(Nanos(promise), drift)
     assert lease * (PPM + drift) <= promise * PPM
 
 

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from hashlib import blake2b
 
-from hearsay.system_under_test.gossip_raft.core.log.digest import chain, entry_digest, log_digest
+from hearsay.system_under_test.gossip_raft.core.log.digest import (
+    chain_digest,
+    entry_digest,
+    log_digest,
+)
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     Command,
@@ -23,7 +27,7 @@ def entry(term: int, index: int, *commands: Command, client: str = "c") -> Entry
 def test_the_chain_is_blake2b_over_three_big_endian_fields() -> None:
     data = (5).to_bytes(8, "big") + (3).to_bytes(8, "big") + (2**64 - 1).to_bytes(8, "big")
     expected = int.from_bytes(blake2b(data, digest_size=8).digest(), "big")
-    assert chain(5, 3, 2**64 - 1) == expected
+    assert chain_digest(5, 3, 2**64 - 1) == expected
 
 
 def test_a_digest_is_of_the_content_not_of_the_place() -> None:
@@ -35,7 +39,7 @@ def test_a_digest_is_of_the_content_not_of_the_place() -> None:
 
 def test_the_digest_of_a_log_is_its_last_link_and_zero_if_empty() -> None:
     first, second = entry(1, 1, Put("x", 1)), entry(2, 2)
-    link = chain(chain(0, 1, entry_digest(first)), 2, entry_digest(second))
+    link = chain_digest(chain_digest(0, 1, entry_digest(first)), 2, entry_digest(second))
     assert log_digest((first, second)) == link
     assert log_digest(()) == 0
 

@@ -46,14 +46,14 @@ def test_the_log_behaves_like_a_list(first: list[int], keep: int, more: list[int
     assert len(log) == len(plain)
     assert log.last == expected[-1]
     assert [log.position_at(i) for i in range(len(plain) + 1)] == expected
-    assert log.after(1, 3) == entries(plain)[1:4]
-    assert log.runs == tuple(
+    assert log.entries_after(1, 3) == entries(plain)[1:4]
+    assert log.term_ends == tuple(
         max(p for p in expected if p.term == term) for term in sorted(set(plain))
     )
     for term in range(6):
         for index in range(15):
             position = Position(Term(term), LogIndex(index))
-            assert log.holds(position) == (position in expected)
+            assert log.matches(position) == (position in expected)
 
 
 @given(terms, st.integers(0, 12), st.integers(0, 12), terms)
@@ -70,14 +70,14 @@ def test_a_compacted_log_behaves_like_the_whole_one_from_its_base_on(
             if term >= each.last.term:
                 each.append(Entry(Term(term), LogIndex(len(each) + 1), None, ()))
     assert (len(log), log.last) == (len(whole), whole.last)
-    assert log.runs == tuple(run for run in whole.runs if run.index >= max(base, 1))
+    assert log.term_ends == tuple(run for run in whole.term_ends if run.index >= max(base, 1))
     for index in range(len(whole) + 2):
         for term in range(6):
             position = Position(Term(term), LogIndex(index))
-            assert log.holds(position) == (index >= base and whole.holds(position))
+            assert log.matches(position) == (index >= base and whole.matches(position))
     for index in range(base, len(whole) + 1):
         assert log.position_at(index) == whole.position_at(index)
-        assert log.after(index, 3) == whole.after(index, 3)
+        assert log.entries_after(index, 3) == whole.entries_after(index, 3)
         assert log.batch_after(index, 5, 100) == whole.batch_after(index, 5, 100)
         assert log.bytes_between(base, index) == whole.bytes_between(base, index)
     if base:
@@ -88,11 +88,11 @@ def test_a_compacted_log_behaves_like_the_whole_one_from_its_base_on(
 def test_a_log_may_begin_anew_behind_a_snapshot() -> None:
     log = Log(entries([1, 1, 2]))
     base = Position(Term(3), LogIndex(9))
-    log.restart(base)
-    assert (log.last, log.runs, len(log)) == (base, (base,), 9)
+    log.reset(base)
+    assert (log.last, log.term_ends, len(log)) == (base, (base,), 9)
     log.append(Entry(Term(3), LogIndex(10), None, ()))
-    assert log.runs == (Position(Term(3), LogIndex(10)),)
-    assert log.holds(base)
+    assert log.term_ends == (Position(Term(3), LogIndex(10)),)
+    assert log.matches(base)
     with pytest.raises(InvariantViolation, match="cannot follow"):
         log.append(Entry(Term(2), LogIndex(11), None, ()))
 
@@ -139,4 +139,4 @@ def test_the_common_point_is_the_last_entry_both_hold(data: st.DataObject) -> No
         for i in range(min(len(one), len(other)) + 1)
         if one.position_at(i) == other.position_at(i)
     ]
-    assert common_point(one.runs, other.runs) == both[-1]
+    assert common_point(one.term_ends, other.term_ends) == both[-1]

@@ -11,11 +11,11 @@ from msgspec import structs
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
-    Memberships,
-    outsiders,
+    MembershipHistory,
+    non_members,
     with_learner,
     with_promoted,
-    without,
+    without_member,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
@@ -46,8 +46,8 @@ def test_a_server_joins_as_a_learner_is_promoted_and_leaves() -> None:
     assert learning == Membership((A, B, C), (D,), ((D, "there"),))
     promoted = with_promoted(learning, D)
     assert promoted == Membership((A, B, C, D), (), ((D, "there"),))
-    assert without(promoted, D) == without(learning, D) == THREE
-    assert without(THREE, A) == Membership((B, C))
+    assert without_member(promoted, D) == without_member(learning, D) == THREE
+    assert without_member(THREE, A) == Membership((B, C))
 
 
 @given(st.lists(st.booleans(), max_size=12), st.data())
@@ -59,9 +59,9 @@ def test_truncation_gives_what_the_shorter_log_says(
         for index, change in enumerate(changes, 1)
     ]
     keep = data.draw(st.integers(0, len(entries)))
-    cut, short = Memberships(THREE, entries), Memberships(THREE, entries[:keep])
+    cut, short = MembershipHistory(THREE, entries), MembershipHistory(THREE, entries[:keep])
     changed = cut.truncate(LogIndex(keep))
-    assert (cut.in_force, cut.since) == (short.in_force, short.since)
+    assert (cut.current, cut.current_index) == (short.current, short.current_index)
     assert changed == any(changes[keep:])
 
 
@@ -70,13 +70,13 @@ def test_truncation_gives_what_the_shorter_log_says(
 
 def test_only_voters_count_and_campaign() -> None:
     membership = Membership((A, B), (C,))
-    for rule in (RULES.is_counted, RULES.may_campaign):
+    for rule in (RULES.counts_toward_quorum, RULES.may_campaign):
         assert [rule(node, membership) for node in (A, B, C, D)] == [True, True, False, False]
 
 
 def test_a_change_waits_for_the_one_before_and_for_an_entry_of_the_leaders_term() -> None:
-    assert RULES.change_is_over(LogIndex(3), LogIndex(3))
-    assert not RULES.change_is_over(LogIndex(3), LogIndex(2))
+    assert RULES.is_change_committed(LogIndex(3), LogIndex(3))
+    assert not RULES.is_change_committed(LogIndex(3), LogIndex(2))
     assert RULES.may_change_membership(Position(Term(2), LogIndex(5)), Term(2))
     assert not RULES.may_change_membership(Position(Term(1), LogIndex(5)), Term(2))
 
@@ -88,7 +88,7 @@ def test_a_learner_must_get_a_round_of_entries_within_an_election_time_out() -> 
 
 def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer_log() -> None:
     longer, own = Position(Term(1), LogIndex(6)), Position(Term(1), LogIndex(5))
-    for seen, said, recent, heeded in (
+    for seen, message, recent, heeded in (
         (1, own, True, True),  # The stranger's term is not new.
         (2, longer, True, False),
         (2, longer, False, True),
@@ -96,8 +96,10 @@ def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer
         (2, Position(Term(0), LogIndex(9)), False, False),
         (2, Position(Term(2), LogIndex(1)), False, True),
     ):
-        said_to = RULES.heeds_stranger(Term(seen), Term(1), said, own, leader_is_recent=recent)
-        assert said_to is heeded, (seen, said, recent)
+        said_to = RULES.accepts_non_member(
+            Term(seen), Term(1), message, own, has_live_leader=recent
+        )
+        assert said_to is heeded, (seen, message, recent)
 
 
 def test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again() -> None:
@@ -109,11 +111,11 @@ def test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again() ->
 
 def test_leadership_goes_only_to_a_log_as_long_as_the_leaders() -> None:
     last = Position(Term(2), LogIndex(5))
-    assert RULES.may_take_over(record(A, last, term=2), last, Term(2))
-    assert not RULES.may_take_over(record(A, last, term=1), last, Term(2))
-    assert not RULES.may_take_over(record(A, at(2, 4), term=2), last, Term(2))
-    assert not RULES.may_take_over(None, last, Term(2))
-    assert not RULES.may_take_over(
+    assert RULES.may_transfer_to(record(A, last, term=2), last, Term(2))
+    assert not RULES.may_transfer_to(record(A, last, term=1), last, Term(2))
+    assert not RULES.may_transfer_to(record(A, at(2, 4), term=2), last, Term(2))
+    assert not RULES.may_transfer_to(None, last, Term(2))
+    assert not RULES.may_transfer_to(
         structs.replace(record(A, last, term=2), recovering=True), last, Term(2)
     )
 
@@ -135,14 +137,14 @@ def status(role: str, term: int, membership: Membership, *, committed: bool = Tr
 
 
 def test_non_member_is_open_until_a_leader_has_committed_all_it_has() -> None:
-    nodes, fewer = (A, B, C), without(THREE, C)
+    nodes, fewer = (A, B, C), without_member(THREE, C)
     knows, removed = status("follower", 2, THREE), status("follower", 2, fewer)
-    assert outsiders(nodes, []) is None
-    assert outsiders(nodes, [knows, status("leader", 2, THREE, committed=False)]) == ()
-    assert outsiders(nodes, [knows, removed]) is None
-    assert outsiders(nodes, [removed, status("leader", 2, THREE)]) == ()
-    assert outsiders(nodes, [knows, status("leader", 2, fewer)]) == (C,)
-    assert outsiders(nodes, [removed, status("leader", 2, THREE, committed=False)]) is None
+    assert non_members(nodes, []) is None
+    assert non_members(nodes, [knows, status("leader", 2, THREE, committed=False)]) == ()
+    assert non_members(nodes, [knows, removed]) is None
+    assert non_members(nodes, [removed, status("leader", 2, THREE)]) == ()
+    assert non_members(nodes, [knows, status("leader", 2, fewer)]) == (C,)
+    assert non_members(nodes, [removed, status("leader", 2, THREE, committed=False)]) is None
     # A leader of an older term may have been deposed already.
-    assert outsiders(nodes, [status("follower", 3, fewer), status("leader", 2, THREE)]) is None
-    assert outsiders(nodes, [knows, status("leader", 2, with_learner(fewer, C, "x"))]) == ()
+    assert non_members(nodes, [status("follower", 3, fewer), status("leader", 2, THREE)]) is None
+    assert non_members(nodes, [knows, status("leader", 2, with_learner(fewer, C, "x"))]) == ()

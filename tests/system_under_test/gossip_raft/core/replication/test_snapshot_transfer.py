@@ -52,15 +52,15 @@ def test_whatever_is_lost_or_repeated_the_image_comes_whole(
 ) -> None:
     _, source = source_with(snapshot(5, image))
     transfer = SnapshotReceiver()
-    transfer.want(N0, Position(Term(1), LogIndex(5)))
+    transfer.start(N0, Position(Term(1), LogIndex(5)))
     came: list[SnapshotChunk] = []
     while transfer.snapshot() is None:
         chunk = ask(source, transfer, bytes_max)
         if came and rng.random() < 0.3:
             late = rng.choice(came)
-            assert not transfer.meets(late)
+            assert not transfer.is_next_chunk(late)
         if rng.random() < 0.5:
-            assert transfer.meets(chunk)
+            assert transfer.is_next_chunk(chunk)
             assert transfer.add(chunk)
             came.append(chunk)
     assert transfer.snapshot() == snapshot(5, image)

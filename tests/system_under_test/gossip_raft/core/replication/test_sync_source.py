@@ -11,7 +11,7 @@ from msgspec import structs
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
-    Chains,
+    SyncTree,
     choose_within_limits,
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
@@ -46,8 +46,8 @@ class Map:
         self.distances: dict[tuple[NodeId, NodeId], Nanos] = {}
         """Round-trip times by (node that measured, other node)."""
 
-    def chains(self) -> Chains:
-        return Chains(
+    def chains(self) -> SyncTree:
+        return SyncTree(
             rules=Rules(),
             members=self.members,
             sources=self.sources,
@@ -67,7 +67,7 @@ class Map:
         return choose_within_limits(self.chains(), node, last, usable, distances)
 
     def has_cycle(self) -> bool:
-        return any(self.chains().passes(node, node) for node in self.members)
+        return any(self.chains().has_ancestor(node, node) for node in self.members)
 
 
 @st.composite
@@ -131,7 +131,7 @@ def test_places_settle_whatever_the_round_trips_are(
         for node in nodes[1:]:
             settled.sources[node] = settled.choice(node)
             assert not settled.has_cycle()
-    assert all(settled.chains().place(node) is not None for node in nodes)
+    assert all(settled.chains().depth(node) is not None for node in nodes)
     assert all(settled.choice(node) == settled.sources[node] for node in nodes[1:])
 
 
@@ -162,7 +162,7 @@ def test_nodes_that_reach_each_other_settle_within_the_limits(
         for node in nodes[1:]:
             settled.sources[node] = settled.choice(node)
     assert all(len(settled.chains().children.get(node, [])) <= children for node in nodes)
-    assert all(settled.chains().place(node) is not None for node in nodes)
+    assert all(settled.chains().depth(node) is not None for node in nodes)
     assert all(settled.choice(node) == settled.sources[node] for node in nodes[1:])
 
 

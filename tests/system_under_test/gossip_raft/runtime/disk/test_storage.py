@@ -131,7 +131,7 @@ async def test_a_failed_write_is_reported_once_and_never_repeated(tmp_path: Path
     opened.storage.load()
     # Every later write on this descriptor fails with EBADF.
     read_only = os.open(tmp_path / "wal.log", os.O_RDONLY)
-    os.dup2(read_only, opened.storage._file)
+    os.dup2(read_only, opened.storage._wal_fd)
     os.close(read_only)
     before = (tmp_path / "wal.log").read_bytes()
 

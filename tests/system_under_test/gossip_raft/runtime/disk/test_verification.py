@@ -46,9 +46,9 @@ class Careless:
     def load(self) -> DurableState:
         return self.storage.load()
 
-    def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         written = replace(persist, **self.changes) if persist is self.victim else persist
-        self.storage.persist(written, durable)
+        self.storage.persist(written, on_durable)
 
 
 async def write(

@@ -63,7 +63,7 @@ def test_truncations_and_appends_replay_in_order() -> None:
     recovered = recover(data, FILE)
     assert recovered.owner == OWNER
     assert recovered.state == FINAL
-    assert recovered.end == len(data)
+    assert recovered.end_offset == len(data)
 
 
 def test_an_empty_file_is_a_new_log() -> None:
@@ -77,7 +77,7 @@ def test_a_tail_torn_at_any_byte_of_the_last_record_is_cut() -> None:
     before = recover(data[: offsets[-1]], FILE).state
     for end in range(offsets[-1], len(data)):
         recovered = recover(data[:end], FILE)
-        assert recovered.end == offsets[-1]
+        assert recovered.end_offset == offsets[-1]
         assert recovered.state == before
 
 
@@ -86,8 +86,8 @@ def test_a_last_record_of_which_only_the_length_of_the_file_survived_is_cut() ->
     for first_lost in range(offsets[-1], len(data)):
         recovered = recover(data[:first_lost] + bytes(len(data) - first_lost), FILE)
         # A tail that really ends in zeros may be complete.
-        assert recovered.end in (offsets[-1], len(data))
-        assert (recovered.state == FINAL) == (recovered.end == len(data))
+        assert recovered.end_offset in (offsets[-1], len(data))
+        assert (recovered.state == FINAL) == (recovered.end_offset == len(data))
 
 
 def test_a_torn_first_record_leaves_a_new_log() -> None:
@@ -113,7 +113,7 @@ def test_a_record_at_another_offset_is_not_taken_for_one() -> None:
     # The torn tail contains a copy of an old record, as a client might have written it.
     copied = data[offsets[1] : offsets[2]]
     recovered = recover(data + b"\xff" + copied, FILE)
-    assert recovered.end == len(data)
+    assert recovered.end_offset == len(data)
 
 
 def test_a_gap_in_the_entries_is_corruption() -> None:

@@ -24,12 +24,12 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import Configur
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, TooManyObjects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import parse_objects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService, RawObjects
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 
-def unexpected(death: Death) -> None:
+def unexpected(death: UnexpectedExit) -> None:
     pytest.fail(str(death))
 
 
@@ -79,10 +79,10 @@ async def test_a_window_that_moves_while_it_is_read_leaves_no_gap(
         9: LogEntries((entry(9),), LogIndex(9), Compacted(LogIndex(7), 14)),
     }
 
-    async def ask(_service: GatewayService, _node: NodeId, question: ReadLog) -> LogEntries:
-        return pages[question.first]
+    async def ask(_service: GatewayService, _node: NodeId, request: ReadLog) -> LogEntries:
+        return pages[request.first]
 
-    monkeypatch.setattr(GatewayService, "ask", ask)
+    monkeypatch.setattr(GatewayService, "query", ask)
     configuration = Configuration(tmp_path / "c.json", "test", {NodeId("n0"): "127.0.0.1:1"})
     service = GatewayService(configuration, SessionTimeouts())
     assert await service.log() == RawObjects(14, ("8", "x", "9", "x"))

@@ -10,7 +10,11 @@ from unittest.mock import AsyncMock
 import httpx
 import pytest
 
-from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
+    CallOutcome,
+    Execute,
+)
 from hearsay.system_under_test.gossip_raft.core.messages import ReadKeys, Results
 from hearsay.system_under_test.gossip_raft.core.types import Executed, LogIndex, Position, Term
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import GatewayHttp
@@ -26,7 +30,7 @@ class Stub:
         self.entered: asyncio.Queue[object] = asyncio.Queue()
         self.raw = RawObjects(2, ('{"n":2}', '{"n":3}'))
 
-    async def execute(self, request: Execute | ReadKeys) -> Ending:
+    async def execute(self, request: Execute | ReadKeys) -> CallOutcome:
         self.entered.put_nowait(request)
         return CallAnswered(Results(Position(Term(1), LogIndex(1)), (Executed(()),)))
 

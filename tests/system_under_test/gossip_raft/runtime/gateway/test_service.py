@@ -28,15 +28,15 @@ def service() -> GatewayService:
 async def test_a_silent_node_delays_only_one_read_of_the_log(
     service: GatewayService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    asked: list[NodeId] = []
+    requested: list[NodeId] = []
 
     async def ask(node: NodeId, _request: object) -> LogEntries | None:
-        asked.append(node)
+        requested.append(node)
         return None if node == "n0" else LogEntries(applied=LogIndex(0), entries=())
 
-    monkeypatch.setattr(service, "ask", ask)
+    monkeypatch.setattr(service, "query", ask)
     assert None not in (await service.log(), await service.log())
-    assert asked == ["n0", "n1", "n1"]
+    assert requested == ["n0", "n1", "n1"]
 
 
 @pytest.mark.live
@@ -45,7 +45,7 @@ async def test_an_error_in_tracking_the_membership_is_reported(
 ) -> None:
     reports: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
     asyncio.get_running_loop().set_exception_handler(lambda _, it: reports.put_nowait(it))
-    monkeypatch.setattr(service, "ask", AsyncMock(side_effect=KeyError))
+    monkeypatch.setattr(service, "query", AsyncMock(side_effect=KeyError))
     await service.start()
     try:
         report = await asyncio.wait_for(reports.get(), 10)

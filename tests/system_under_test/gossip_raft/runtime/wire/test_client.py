@@ -117,13 +117,13 @@ async def test_a_witness_hears_how_every_transmission_ended() -> None:
 
     def client_at(address: str, timeouts: SessionTimeouts) -> GrpcClient:
         connections = Connections({N0: address}, "test")
-        return GrpcClient(ClientId("c"), connections, N0, timeouts, witness=witness)
+        return GrpcClient(ClientId("c"), connections, N0, timeouts, on_attempt=witness)
 
     async with FakeNode(RESULTS).serving() as node:
         client = client_at(node.address, PATIENCE)
         await client.call(WRITE)
-        ((asked, sent, ended, came),) = heard
-        assert asked.target == N0
+        ((requested, sent, ended, came),) = heard
+        assert requested.target == N0
         assert 0 < sent <= ended
         assert isinstance(came, Message)
         assert came.body == RESULTS
@@ -141,7 +141,7 @@ async def test_a_closed_port_is_surely_not_reached() -> None:
     port = ReservedPort()
     connections = Connections({N0: port.address}, "test")
     with pytest.raises(NotConnected, match="n0 cannot be reached"):
-        await connections.ask(QUESTION, 10)
+        await connections.request(QUESTION, 10)
     await connections.close()
     port.close()
 
@@ -150,7 +150,7 @@ async def test_a_link_that_swallows_everything_is_surely_not_reached() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:  # The kernel accepts the connection.
         connections = Connections({N0: f"127.0.0.1:{silent.getsockname()[1]}"}, "test")
         with pytest.raises(NotConnected, match="n0 cannot be reached"):
-            await connections.ask(QUESTION, 10)
+            await connections.request(QUESTION, 10)
         await connections.close()
 
 
@@ -227,13 +227,13 @@ async def test_an_acknowledgement_answers_a_write(
         call = asyncio.get_running_loop().create_task(runner.call(WRITE))
         async with asyncio.timeout(10):
             await node.was_asked.wait()
-        asked = node.asked[0].body
-        assert isinstance(asked, PutEntries)
-        assert asked.acknowledge_to == "127.0.0.1:1"
+        requested = node.asked[0].body
+        assert isinstance(requested, PutEntries)
+        assert requested.acknowledge_to == "127.0.0.1:1"
 
-        stale = replace(asked.session, sequence=99)
-        runner.acknowledge(AckEntries(stale, RESULTS))
-        runner.acknowledge(AckEntries(asked.session, answer))
+        stale = replace(requested.session, sequence=99)
+        runner.on_ack(AckEntries(stale, RESULTS))
+        runner.on_ack(AckEntries(requested.session, answer))
         assert isinstance(await call, ending)
-        runner.acknowledge(AckEntries(asked.session, answer))
+        runner.on_ack(AckEntries(requested.session, answer))
         await connections.close()

@@ -77,7 +77,7 @@ class End:
     def __init__(self, node: str, peers: Mapping[NodeId, str], cluster: str = "test") -> None:
         self.network = GrpcNetwork(NodeId(node), peers, Codec(cluster), TIMEOUT)
         self.received: asyncio.Queue[Message] = asyncio.Queue()
-        self.network.deliver_to(self.received.put_nowait)
+        self.network.set_receiver(self.received.put_nowait)
         self.waiting = self.network._waiting = Waiting()
 
     async def listen(self) -> str:
@@ -130,10 +130,10 @@ async def test_a_node_that_no_configuration_names_is_looked_up(ends: tuple[End, 
     n0, _ = ends
     n2 = End("n2", {})
     addresses = {NodeId("n2"): await n2.listen()}
-    n0.network.find_with(addresses.get)
-    question = message(Heartbeat(), target="n2")
-    n0.network.send(question)
-    assert await n2.next() == question
+    n0.network.set_resolver(addresses.get)
+    request = message(Heartbeat(), target="n2")
+    n0.network.send(request)
+    assert await n2.next() == request
     await n2.network.close()
 
 
@@ -253,20 +253,20 @@ async def test_calls_to_a_silent_peer_are_bounded(
 
 async def test_after_falling_silent_nothing_enters_or_leaves(ends: tuple[End, End]) -> None:
     n0, n1 = ends
-    n1.network.fall_silent()
+    n1.network.disable()
     n0.network.send(message(Heartbeat()))
     await n0.calls_end()
     assert n1.received.empty()
 
 
-async def hears(end: End, teller: End, said: Message) -> Message:
-    """Send ``said`` from ``teller`` until a message arrives at ``end``; return what arrived.
+async def hears(end: End, teller: End, message: Message) -> Message:
+    """Send ``message`` from ``teller`` until a message arrives at ``end``; return what arrived.
 
     One attempt may not be enough, because connecting takes a moment.
     """
     heard = asyncio.ensure_future(end.received.get())
     while not heard.done():
-        teller.network.send(said)
+        teller.network.send(message)
         waited_for: list[asyncio.Future[Any]] = [heard, *teller.network._calls]
         await asyncio.wait(waited_for, return_when=asyncio.FIRST_COMPLETED)
     return heard.result()
@@ -330,7 +330,7 @@ async def test_a_message_beyond_the_limit_is_refused_with_both_sizes(
     connections = Connections({NodeId("n1"): address}, "test")
     try:
         with pytest.raises(CodecError, match=f"at most {rpc.MESSAGE_BYTES_MAX:,} are allowed"):
-            await connections.ask(message(body), 10.0)
+            await connections.request(message(body), 10.0)
         # A client written by somebody else may still send the oversized message.
         monkeypatch.setattr(rpc, "CHANNEL_OPTIONS", (("grpc.max_send_message_length", -1),))
         stranger = Peer(address)

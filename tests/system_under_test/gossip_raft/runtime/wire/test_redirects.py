@@ -17,8 +17,8 @@ from hearsay.system_under_test.gossip_raft.core.types import ClientId, RequestId
 from hearsay.system_under_test.gossip_raft.runtime.wire import redirect_cache
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import (
-    REMEMBERED_NS,
-    Redirects,
+    REDIRECT_TTL_NS,
+    RedirectCache,
 )
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
     N0,
@@ -34,39 +34,39 @@ REDIRECT = replace(QUESTION, source=N0, target="c", body=NotLeader(N1))
 
 
 @pytest.fixture
-def known() -> Redirects:
-    made = Redirects()
+def known() -> RedirectCache:
+    made = RedirectCache()
     made.record(QUESTION, REDIRECT, START)
     return made
 
 
-def test_an_answer_stands_only_for_its_node_and_kind_of_request(known: Redirects) -> None:
+def test_an_answer_stands_only_for_its_node_and_kind_of_request(known: RedirectCache) -> None:
     other = replace(QUESTION, source="d", request=RequestId(9))
-    assert known.recall(other, START) == replace(REDIRECT, target="d", request=RequestId(9))
-    assert known.recall(replace(other, target=N1), START) is None
+    assert known.lookup(other, START) == replace(REDIRECT, target="d", request=RequestId(9))
+    assert known.lookup(replace(other, target=N1), START) is None
     read = replace(other, body=ReadKeys(("x",), Consistency.LINEARIZABLE))
-    assert known.recall(read, START) is None
+    assert known.lookup(read, START) is None
     known.record(read, REDIRECT, START)
-    assert known.recall(replace(other, body=ReadKeys(("x",), Consistency.LOCAL)), START) is None
+    assert known.lookup(replace(other, body=ReadKeys(("x",), Consistency.LOCAL)), START) is None
 
 
-def test_one_request_is_sent_when_the_answer_is_old(known: Redirects) -> None:
-    assert [known.recall(QUESTION, REMEMBERED_NS) for _ in range(2)] == [None, REDIRECT]
+def test_one_request_is_sent_when_the_answer_is_old(known: RedirectCache) -> None:
+    assert [known.lookup(QUESTION, REDIRECT_TTL_NS) for _ in range(2)] == [None, REDIRECT]
 
 
 @pytest.mark.parametrize(
     "came", [replace(REDIRECT, body=RESULTS), replace(REDIRECT, body=NotLeader(None)), "broke"]
 )
-def test_any_other_answer_ends_the_redirect(known: Redirects, came: Message | str) -> None:
+def test_any_other_answer_ends_the_redirect(known: RedirectCache, came: Message | str) -> None:
     known.record(QUESTION, came, START)
-    assert known.recall(QUESTION, START) is None
+    assert known.lookup(QUESTION, START) is None
 
 
 async def test_a_client_spares_the_follower(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(redirect_cache, "REMEMBERED_NS", 10**12)
+    monkeypatch.setattr(redirect_cache, "REDIRECT_TTL_NS", 10**12)
     async with FakeNode(NotLeader(N1)).serving() as follower, FakeNode(RESULTS).serving() as leader:
         connections = Connections({N0: follower.address, N1: leader.address}, "test")
-        client = GrpcClient(ClientId("c"), connections, N0, PATIENCE, redirects=Redirects())
+        client = GrpcClient(ClientId("c"), connections, N0, PATIENCE, redirects=RedirectCache())
         endings = [await client.call(WRITE) for _ in range(3)]
         await client.close()
     assert endings == [CallAnswered(RESULTS)] * 3
