@@ -32,7 +32,7 @@ PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
 WAITING = ("-n", str(cpu_count() * 3 // 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
-COMPILE = (PYTHON, "-m", "hearsay.compile_kernels")
+COMPILE = (PYTHON, "-m", "hearsay.precompile")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 LINT_IMPORTS = str(Path(PYTHON).parent / "lint-imports")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
@@ -135,7 +135,7 @@ def _campaign(session: nox.Session) -> None:
 @nox.session
 def tests(session: nox.Session) -> None:
     """Run the tests that every change must pass; arguments go to pytest."""
-    # While pip keeps one core busy, the other compiles the kernels that the tests use most.
+    # While pip keeps one core busy, the other compiles what the tests use most.
     with subprocess.Popen([*COMPILE, "cas-register"]):  # noqa: S603  A fixed command.
         _pip_install(session, "test")
         _apt_install(session, *TEST_PACKAGES)
@@ -147,7 +147,7 @@ def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples and on other paths."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES)
-    # With nothing in the cache, most tests would only interpret their kernels.
+    # With nothing in the cache, most tests would only interpret their JIT functions.
     session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}

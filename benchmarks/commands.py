@@ -210,7 +210,7 @@ async def bare_etcd_rate(folder: Path, seconds: float, calls: Iterator[Call]) ->
 
 @cache
 def compile_for(*samples: str) -> None:
-    execute(sys.executable, "-m", "hearsay.compile_kernels", *samples)
+    execute(sys.executable, "-m", "hearsay.precompile", *samples)
 
 
 def write_edn(folder: Path, history: History) -> Path:

@@ -1,6 +1,6 @@
 """Measure what each level of evidence finds in simulated runs: ``python -m benchmarks.levels``.
 
-``correct`` judges correct nodes by their polls alone, and fails unless every run is valid.  ``zoo``
+``correct`` checks correct nodes by their polls alone, and fails unless every run is valid.  ``zoo``
 counts the planted bugs that clients, statuses, logs and events show in the same runs.
 """
 
@@ -38,7 +38,7 @@ def correct(
     seeds: Annotated[int, typer.Option(help="Number of runs.")] = 1000,
     first: Annotated[int, typer.Option(help="Seed of the first run.")] = 0,
 ) -> None:
-    """Judge correct nodes under all faults, through their statuses and logs only."""
+    """Check correct nodes under all faults, through their statuses and logs only."""
     relax_gc()
     console, checked, valid = Console(), Counter[str](), 0
     for seed in range(first, first + seeds):

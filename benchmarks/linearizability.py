@@ -3,7 +3,7 @@
 There are three tables of results. The first shows how the time grows with the size of a history.
 Its histories are built in memory, as columns: concurrent clients each make one call after another,
 and each operation takes effect at one random instant. Only the check is timed, with compiled
-kernels.
+JIT functions.
 
 Each row of that table shows CPU seconds (the best of several tries), operations per second, memory
 beyond that of the history, and the growth: the exponent k in time ~ operations^k, estimated from a
@@ -11,14 +11,14 @@ history a tenth as long.
 
 The second table has registers with repeated values, crashed clients or wrong answers, and the third
 one (``--objects``) every kind of object for which Porcupine also has a model. The public function
-``check`` judges them in memory, as it would after loading a file. Two times are
+``check`` checks them in memory, as it would after loading a file. Two times are
 shown: one until the verdict, and one that includes the explanation of a violation, because
 Porcupine explains nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
 
-``--porcupine`` needs Go. It lets https://github.com/anishathalye/porcupine judge each of these
+``--porcupine`` needs Go. It lets https://github.com/anishathalye/porcupine check each of these
 histories, too, by the same model, from its operations in memory to the verdict, on one core
 (``GOMAXPROCS=1``) and with 10 GB of memory. Both checkers get ``--limit`` CPU seconds. Neither the
-start of a program nor the loading of kernels is timed.
+start of a program nor the loading of JIT functions is timed.
 """
 
 from __future__ import annotations
@@ -61,12 +61,12 @@ from hearsay.checker.linearizability import check as checking
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample, Rows
-from hearsay.checker.linearizability.near_linear.choose import dispatch_all
+from hearsay.checker.linearizability.near_linear.dispatch import dispatch_all
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
-from hearsay.compile_kernels import precompile
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
+from hearsay.precompile import precompile
 
 CHECKED: Final = (
     Case(ops=10_000, clients=5),
@@ -125,7 +125,7 @@ class Prepared:
 
 
 Prepare: TypeAlias = Callable[[int], Prepared]
-"""A function that makes a history with the given number of operations, ready to be judged."""
+"""A function that makes a history with the given number of operations, ready to be checked."""
 
 
 class Cost(Struct, frozen=True):
@@ -143,7 +143,7 @@ class Cost(Struct, frozen=True):
 
 
 def _checked(case: Case, limit: float) -> Prepare:
-    """Return a function that makes a history as ``case`` describes it, ready to be judged."""
+    """Return a function that makes a history as ``case`` describes it, ready to be checked."""
 
     def prepare(ops: int) -> Prepared:
         history = object_history(dataclasses.replace(case, ops=ops), seed=1)

@@ -33,7 +33,7 @@ from benchmarks.proxy_peers import (
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 
 NODE = "server"
 DIRECT, PROXIED, FOLLOWED = "direct", "through a proxy", "through a relay"

@@ -24,7 +24,7 @@ from benchmarks.measure import descendants_cpu_ns, now_ns, percentile
 from benchmarks.object_histories import Case, object_history
 from hearsay.base.names import Nanos
 from hearsay.base.wall_clock import cpu_seconds
-from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point
+from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER

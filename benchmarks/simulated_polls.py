@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, 
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.types import Entry
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
-from hearsay.system_under_test.gossip_raft.simulation.life import SimulatedProcess
+from hearsay.system_under_test.gossip_raft.simulation.process import SimulatedProcess
 
 INTERVALS_MS: Final = (20, 100, 100, 100, 100, 100, 100, 300)
 ANSWERS_MS: Final = (0, 1, 1, 2, 5, 50)

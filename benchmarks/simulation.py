@@ -1,6 +1,6 @@
 """Measure the speed of simulated runs: ``python -m benchmarks.simulation``.
 
-Each run simulates 60 virtual seconds with clients and faults, and is judged by every checker. The
+Each run simulates 60 virtual seconds with clients and faults, and is checked by every checker. The
 result is the CPU time of one core. The output also counts events, meaning anything that the
 scheduler executes: the arrival of a message, the end of a sync, a wake-up.
 """
@@ -18,7 +18,7 @@ from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
@@ -85,7 +85,7 @@ def main(
     table.add_column("events/s")
     table.add_column("virtual s per CPU s")
     for nodes in (3, 5):
-        measure(plan_of(nodes, 0, rate))  # Compiles the kernels of the checkers.
+        measure(plan_of(nodes, 0, rate))  # Compiles the JIT functions of the checkers.
         best = min(
             (measure(plan_of(nodes, seed, rate)) for seed in range(runs)),
             key=lambda m: m.simulating_s / m.events,

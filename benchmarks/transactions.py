@@ -35,7 +35,6 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.transactions.options import DEFAULT_MODELS
-from hearsay.compile_kernels import precompile
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
@@ -44,6 +43,7 @@ from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
+from hearsay.precompile import precompile
 
 KEYS_ACTIVE: Final = 5
 WRITES_PER_KEY: Final = 40
@@ -331,7 +331,7 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
-    # Warm up, so that no measurement includes loading the compiled kernels.
+    # Warm up, so that no measurement includes loading the JIT functions.
     precompile(("append", "wr"))
     analyze(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:

@@ -1,7 +1,7 @@
 """Check that a cluster keeps serving while faults leave a majority of its nodes undisturbed.
 
 An outage under such faults breaks no safety invariant, and it ends once every fault is healed, so
-no other checker notices it.  This one judges what the nodes did while the faults were active.
+no other checker notices it.  This one checks what the nodes did while the faults were active.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from math import inf
 from typing import Final
 
 from hearsay.checker.fault_timeline import FaultTimeline
-from hearsay.checker.raft.life import SeriesByNode, cluster_timeline, value_at
+from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import (
@@ -31,7 +31,7 @@ from hearsay.histories.cluster.trace import (
 SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
 
 ELECTION_TIMEOUTS_MIN: Final = 5
-"""The traces must show this many election time-outs before their randomness is judged.
+"""The traces must show this many election time-outs before their randomness is checked.
 
 So many random time-outs are very unlikely to all be within 1 % of each other.
 """
@@ -44,8 +44,8 @@ class AvailabilityLimits:
     Attributes:
         election_ns: The time for an undisturbed majority to have a leader.
         step_down_ns: The time for a leader that hears no other node to step down.
-        commit_ns: The time for an undisturbed leader to commit an entry, and for all nodes that were
-            never disturbed to learn of the commit.
+        commit_ns: The time for an undisturbed leader to commit an entry, and for all nodes that
+            were never disturbed to learn of the commit.
     """
 
     election_ns: int
@@ -57,10 +57,10 @@ class AvailabilityLimits:
 class Leadership:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not record when its node died.  So a leader that died did so between ``until_ns`` (its
-    last event) and ``latest_end_ns`` (its restart).  For any other leader, ``latest_end_ns`` equals ``until_ns``.  Both
-    are infinite if the node still led when its trace ended.  ``stepped_down`` is true if it stepped down,
-    rather than stopped or died.
+    A trace does not record when its node died.  So a leader that died did so between ``until_ns``
+    (its last event) and ``latest_end_ns`` (its restart).  For any other leader, ``latest_end_ns``
+    equals ``until_ns``.  Both are infinite if the node still led when its trace ended.
+    ``stepped_down`` is true if it stepped down, rather than stopped or died.
     """
 
     node: str
@@ -76,7 +76,7 @@ def check_availability(
     traces: Mapping[str, Sequence[NodeEvent]],
     limits: AvailabilityLimits,
 ) -> Verdict:
-    """Judge what the cluster did while a majority of its nodes was undisturbed and connected.
+    """Check what the cluster did while a majority of its nodes was undisturbed and connected.
 
     1. The majority has a leader.
     2. A leader within the majority is not replaced.
@@ -85,7 +85,7 @@ def check_availability(
     5. Election time-outs are random: the nodes do not all wait equally long before they campaign.
     6. A node that campaigns without a pre-vote, because the leader asked it to, is elected.
 
-    ``limits`` sets the time limits, and undisturbed periods shorter than those are not judged.
+    ``limits`` sets the time limits, and undisturbed periods shorter than those are not checked.
     Rule 2 is skipped if any fault of the run transfers the leadership.  Nothing is expected while
     faults such as lossy links or changes of the membership are active, nor after faults that leave
     lasting damage.
@@ -226,8 +226,10 @@ def _leaderless_periods(
         ):
             yield _anomaly(
                 "no leader",
-                f"{', '.join(sorted(healthy))} had no leader for {limits.election_ns / 1e9:.1f} s from"
-                f" {span.since_ns / 1e9:.3f} s on, although they are a majority and no fault hit them",
+                f"{', '.join(sorted(healthy))} had no leader for"
+                f" {limits.election_ns / 1e9:.1f} s from"
+                f" {span.since_ns / 1e9:.3f} s on,"
+                " although they are a majority and no fault hit them",
                 *sorted(healthy),
                 since=span.since_ns,
                 at=deadline_ns,
@@ -259,7 +261,8 @@ def _needless_elections(
                 reason = f": {rival} had begun term {term} at {at / 1e9:.3f} s"
             yield _anomaly(
                 "needless election",
-                f"{leader.node}, leader of term {leader.term}, was deposed at {leader.until_ns / 1e9:.3f} s,"
+                f"{leader.node}, leader of term {leader.term},"
+                f" was deposed at {leader.until_ns / 1e9:.3f} s,"
                 f" although it could still reach a majority{reason}",
                 rival,
                 since=leader.since_ns,
@@ -313,7 +316,8 @@ def _identical_election_timeouts(
     ):
         yield _anomaly(
             "election time-outs are not random",
-            f"all {len(durations_ns)} election time-outs were equally long, {durations_ns[0] / 1e6:.0f} ms:"
+            f"all {len(durations_ns)} election time-outs were equally long,"
+            f" {durations_ns[0] / 1e6:.0f} ms:"
             " nodes that campaign together split the votes for ever",
             *sorted({node for _, _, node in timeouts}),
             since=timeouts[0][0],
@@ -351,7 +355,8 @@ def _failed_transfers(
             )
             yield _anomaly(
                 "leadership transfer failed",
-                f"{old.node}, the leader of term {old.term}, handed over to {timeline.node}, but nobody"
+                f"{old.node}, the leader of term {old.term},"
+                f" handed over to {timeline.node}, but nobody"
                 f" won the election of term {term}{reason}",
                 old.node,
                 at=at,
@@ -383,7 +388,8 @@ def _late_commits(
                     "nothing is committed",
                     f"{leader.node}, leader of term {term}, appended entry {index} at"
                     f" {at / 1e9:.3f} s; {limits.commit_ns / 1e9:.1f} s later it was not yet"
-                    f" committed, although no fault hit the majority ({', '.join(sorted(healthy))})",
+                    " committed, although no fault hit the majority"
+                    f" ({', '.join(sorted(healthy))})",
                     leader.node,
                     since=at,
                     at=deadline_ns,

@@ -1,4 +1,4 @@
-"""The errors that checkers raise: mistakes of the caller, never of the system under test."""
+"""The errors that checkers raise: errors of the caller, never of the system under test."""
 
 from __future__ import annotations
 

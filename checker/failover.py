@@ -14,11 +14,11 @@ from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.cluster.connectivity import forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 
 LONG_ATTEMPT_NS: Final = 10 * SECOND
 MANY_ATTEMPTS: Final = 5
-"""A single run must show a failover if it has tried for ``LONG_ATTEMPT_NS`` at once, or this often."""
+"""A run must show a failover if it tried for ``LONG_ATTEMPT_NS`` at once, or this often."""
 
 
 class FailoverAttempt(Struct, frozen=True, kw_only=True):

@@ -25,8 +25,8 @@ class FaultOutcome:
 
     Attributes:
         effect: True if it took effect; ``None`` if that is unknown.
-        description: A description of the fault, with the reason if it had no effect: "fault 3 (kill the
-            leader) left out: no node runs".
+        description: A description of the fault, with the reason if it had no effect: "fault 3 (kill
+            the leader) left out: no node runs".
     """
 
     effect: bool | None

@@ -35,9 +35,10 @@ afterwards. So availability is not checked for this long before the recorded tim
 class FaultPeriod:
     """A period [since, until) in which the set of active faults stays the same.
 
-    ``unavailable`` holds the nodes that are unavailable; ``must_serve`` is true if the other nodes are expected
-    to keep serving; ``has_transfer`` is true if a fault may replace the leader.  ``majority`` has
-    healthy nodes that all hear each other, if a majority does and nothing else is disturbed.
+    ``unavailable`` holds the nodes that are unavailable; ``must_serve`` is true if the other nodes
+    are expected to keep serving; ``has_transfer`` is true if a fault may replace the leader.
+    ``majority`` has healthy nodes that all hear each other, if a majority does and nothing else is
+    disturbed.
     """
 
     since_ns: int
@@ -63,8 +64,8 @@ class FaultTimeline:
     def checkable_periods(self, since: float, until: float) -> list[FaultPeriod] | None:
         """Return the periods that overlap [since, until]; each has a constant set of faults.
 
-        Return ``None`` if the interval cannot be judged: it extends beyond the run, or a fault such
-        as a lossy link excuses an outage in one of the periods.
+        Return ``None`` if the interval cannot be checked: it extends beyond the run, or a fault
+        such as a lossy link excuses an outage in one of the periods.
         """
         if since < 0 or until > self.end_ns:
             return None
@@ -76,8 +77,8 @@ class FaultTimeline:
     def undisturbed_nodes(self, since: float, until: float) -> frozenset[str]:
         """Return the nodes that were available throughout [since, until].
 
-        The set is empty if they are not a majority, or if the interval cannot be judged: it extends
-        beyond the run, or a fault such as a lossy link excuses an outage.
+        The set is empty if they are not a majority, or if the interval cannot be checked: it
+        extends beyond the run, or a fault such as a lossy link excuses an outage.
         """
         spans = self.checkable_periods(since, until)
         if spans is None:

@@ -24,8 +24,8 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.fault_effects import may_lose_data
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, normalize_line
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
-from hearsay.histories.quantities import format_seconds, join_names, natural_key
-from hearsay.histories.services import TIMED_OUT
+from hearsay.histories.formatting import format_seconds, join_names, natural_key
+from hearsay.histories.op_classes import TIMED_OUT
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
@@ -36,7 +36,7 @@ MESSAGE_CHARACTERS_MAX: Final = 200
 
 
 def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
-    """Judge whether the nodes survived the run and recovered from its faults.
+    """Check whether the nodes survived the run and recovered from its faults.
 
     Invalid if a node died that nobody killed, logged a forbidden line, or lost its data although no
     fault hit its disk; or if the healed cluster did not serve again, or did not settle (agree on

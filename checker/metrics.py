@@ -11,8 +11,8 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Valid, Verdict
 from hearsay.histories.call import Ok
+from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import History
-from hearsay.histories.quantities import format_count, list_names
 
 MSGS_PER_OP: Final = "msgs-per-op"
 """Messages between servers (nodes and services), for each operation that was invoked."""
@@ -127,7 +127,8 @@ def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
         anomaly,
         kind="unavailable",
         explanation=(
-            f"{anomaly.explanation} {len(unanswered):,} of {format_count(len(history.ops), 'call')} did"
+            f"{anomaly.explanation} {len(unanswered):,} of"
+            f" {format_count(len(history.ops), 'call')} did"
             f" not succeed{nodes and f', at {nodes}'} (most often: {reason})."
         ),
         rule="the required share of all calls must succeed, during faults too",

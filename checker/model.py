@@ -16,7 +16,7 @@ from typing import (
     runtime_checkable,
 )
 
-from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.abridging import UNABRIDGED_MAX, abridge, describe_difference
 from hearsay.histories.call import Call, Ok, Txn
 from hearsay.histories.errors import UnsupportedValue
@@ -134,7 +134,7 @@ class Model(Generic[State]):
     def step(self, state: State, call: Any, outcome: Ok | None) -> Any:
         """Return the state after ``call``, a ``Choice`` of states, or an ``Inconsistent``.
 
-        Write this instead of ``apply`` to judge the answer, ``outcome.values[0]``, yourself.
+        Write this instead of ``apply`` to check the answer, ``outcome.values[0]``, yourself.
         ``outcome`` is ``None`` if nobody saw the answer: then return every state to which the call
         may lead, with any answer. That it may have had no effect at all, Hearsay knows.
         """
@@ -242,7 +242,7 @@ def object_key(call: Call, model: Model[Any] | ValueModel) -> str:
 
 
 def by_object(history: History, model: Model[Any] | ValueModel) -> Mapping[str, History]:
-    """Split ``history`` into the objects that ``model`` judges one by one."""
+    """Split ``history`` into the objects that ``model`` checks one by one."""
     if model.independent_keys:
         return history.by_key()
     return {"": history} if len(history.ops) else {}

@@ -30,10 +30,10 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.formatting import format_count, format_seconds, join_names, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import format_count, format_seconds, join_names, natural_key
-from hearsay.histories.services import OpClass, ops_by_class
+from hearsay.histories.op_classes import OpClass, ops_by_class
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
@@ -237,7 +237,8 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             source=SOURCE,
             rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
             details=tuple(
-                f"{it.kind} of {join_names(it.nodes)}, {format_seconds(it.began)} to {format_seconds(it.ended)}"
+                f"{it.kind} of {join_names(it.nodes)},"
+                f" {format_seconds(it.began)} to {format_seconds(it.ended)}"
                 for it in history.faults
                 if it.began <= stall.ended_ns and it.ended >= stall.began_ns - stall.duration_ns
             ),
@@ -259,7 +260,7 @@ def _ok_completion_times(ops: Iterable[Op]) -> list[int]:
 
 
 class _UnservedCall(NamedTuple):
-    """A call that was in flight from ``began_ns`` to ``ended_ns``, and ``stalled_until_ns`` a stall until then."""
+    """A call that got no answer, and so proves a stall until ``stalled_until_ns``."""
 
     node: str
     began_ns: int

@@ -12,7 +12,7 @@ from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.columns import OUTCOMES, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.histories.services import OpClass, ops_by_class
+from hearsay.histories.op_classes import OpClass, ops_by_class
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
 """A period without answers is reported as unavailability only if it is longer than this."""

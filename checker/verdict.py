@@ -10,8 +10,8 @@ from typing import Any, Final, TypeAlias, assert_never
 from msgspec import UNSET
 
 from hearsay.checker.causes import Cause, by_severity
-from hearsay.checker.two_logs import LogDiff
-from hearsay.histories.quantities import format_count_phrase
+from hearsay.checker.log_diff import LogDiff
+from hearsay.histories.formatting import format_count_phrase
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,7 +58,7 @@ class Anomaly:
         headline: The same in a few words, if ``explanation`` is too long for a title.
         why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
         diagnosis: The cause inside the cluster, as far as the run's records show it.
-        hint: The likely mistake, if the anomaly looks like a common one.
+        hint: The likely error, if the anomaly looks like a common one.
         rule: The broken rule according to ``diagnosis``, if more specific than the rule for
             ``kind``.
         details: Extra lines for the report, such as the events involved or the possible states.
@@ -133,7 +133,7 @@ class Observations:
     not count.
 
     Attributes:
-        used: The number of answers that were judged.
+        used: The number of answers that were checked.
         what: A plural noun for those answers: "reads", "snapshots of all accounts".
         left_out: The number of other answers that could not be used, by reason. A reason is a
             plural noun phrase, too: "reads that answered nil".
@@ -199,7 +199,7 @@ class Invalid:
     ``note`` is a remark about the anomalies as a whole. ``more`` is the number of further anomalies
     that were found but left out of ``anomalies``. ``loss`` counts what is gone for good, if
     anything: "57 of 738 acknowledged additions lost". ``undecided`` says why another part of the
-    history could not be judged, and so may have further anomalies; it is not stored with a run.
+    history could not be checked, and so may have further anomalies; it is not stored with a run.
     """
 
     anomalies: tuple[Anomaly, ...]
@@ -241,7 +241,7 @@ def conclude(
         found: All anomalies; the earliest ``SHOWN_MAX`` of each kind are kept, the rest counted.
         observed: The answers that the checker used, and those that it left out.
         note: Further text for the verdict's note, such as "5 accounts".
-        undecided: Why a part could not be judged; it is the verdict if nothing was found.
+        undecided: Why a part could not be checked; it is the verdict if nothing was found.
     """
     if found:
         counts = Counter(anomaly.kind for anomaly in found)

@@ -1,6 +1,6 @@
 """Find consistency bugs in replicated systems.  All public names are imported from here.
 
-* ``check`` judges a history, and ``run`` tests a system; both return a ``Result``.
+* ``check`` checks a history, and ``run`` tests a system; both return a ``Result``.
 * ``System``, ``Node`` and ``Client`` describe your system; ``fault`` gives it faults of its own.
 * ``Read``, ``Write`` ... and your own subclasses of ``Call`` are what a client is asked to do.
   ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes that it returns.
@@ -18,8 +18,11 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from hearsay.analysis.diagnosis import Diagnosis
+    from hearsay.analysis.inspector import Inspector
+    from hearsay.analysis.messages import Arrow, Messages
     from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError, ReportError
-    from hearsay.base.mistakes import UserCodeFailed
+    from hearsay.base.user_errors import UserCodeFailed
     from hearsay.checker.answers import MalformedAnswer
     from hearsay.checker.metrics import Metric
     from hearsay.checker.model import Choice, Inconsistent, Model
@@ -57,13 +60,10 @@ if TYPE_CHECKING:
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
     from hearsay.histories.values import freeze
-    from hearsay.judging.diagnosis import Diagnosis
-    from hearsay.judging.inspector import Inspector
-    from hearsay.judging.messages import Arrow, Messages
     from hearsay.library.check import check
-    from hearsay.library.judged_run import RunResult
-    from hearsay.library.judgement import Result
+    from hearsay.library.result import Result
     from hearsay.library.run import run
+    from hearsay.library.run_result import RunResult
     from hearsay.nemesis.evidence import Evidence
     from hearsay.system_under_test.custom_faults import fault
     from hearsay.system_under_test.maelstrom import MaelstromClient, MaelstromError
@@ -169,7 +169,7 @@ __all__ = [
 
 _MODULES: Final = {
     "base.errors": "BadInput EnvironmentFailure HearsayError ReportError",
-    "base.mistakes": "UserCodeFailed",
+    "base.user_errors": "UserCodeFailed",
     "checker.answers": "MalformedAnswer",
     "checker.metrics": "Metric",
     "checker.model": "Choice Inconsistent Model",
@@ -180,12 +180,12 @@ _MODULES: Final = {
     "histories.history": "History",
     "histories.op": "Op",
     "histories.values": "freeze",
-    "judging.diagnosis": "Diagnosis",
-    "judging.inspector": "Inspector",
-    "judging.messages": "Arrow Messages",
+    "analysis.diagnosis": "Diagnosis",
+    "analysis.inspector": "Inspector",
+    "analysis.messages": "Arrow Messages",
     "library.check": "check",
-    "library.judged_run": "RunResult",
-    "library.judgement": "Result",
+    "library.run_result": "RunResult",
+    "library.result": "Result",
     "library.run": "run",
     "nemesis.evidence": "Evidence",
     "system_under_test.custom_faults": "fault",
@@ -195,7 +195,9 @@ _MODULES: Final = {
     "system_under_test.programs": "find_program",
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
-    "system_under_test.system": "Client Command Controlled Reconfigurable Replicated Settling System",
+    "system_under_test.system": (
+        "Client Command Controlled Reconfigurable Replicated Settling System"
+    ),
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

@@ -159,7 +159,7 @@ def _results_in_assertion(error: AssertionError) -> list[Result]:
     comparisons.  But it keeps the value of each subexpression in a variable named "@py_assert...".
     """
     # Tests that do not use Hearsay must not pay for importing it.
-    if isinstance(error, NotValid) or "hearsay.library.judgement" not in sys.modules:
+    if isinstance(error, NotValid) or "hearsay.library.result" not in sys.modules:
         return []
     entry = pytest.ExceptionInfo.from_exception(error).traceback[-1]
     identifiers = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []

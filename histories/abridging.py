@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
+from hearsay.histories.formatting import join_names
 from hearsay.histories.notation import describe_value
-from hearsay.histories.quantities import join_names
 
 UNABRIDGED_MAX: Final = 12
 """A list or set with at most this many elements is printed whole."""

@@ -1,6 +1,6 @@
 """The calls that clients make, and their outcomes.
 
-Workloads choose calls, models judge them and reports print them, all in this vocabulary.  The stock
+Workloads choose calls, models check them and reports print them, all in this vocabulary.  The stock
 calls are structs, which are quick to build and to decode; users' calls are dataclasses.
 """
 

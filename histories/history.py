@@ -1,7 +1,7 @@
 """A finished history: the operations of all clients, and the faults that were active meanwhile.
 
-Only large histories use arrays.  A small one is judged without numpy, because importing numpy would
-take longer than the whole check.
+Only large histories use arrays.  A small one is checked without numpy, because importing numpy
+would take longer than the whole check.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ class History:
 
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
-    one of our runs; see ``hearsay.histories.ending``.
+    one of our runs; see ``hearsay.histories.final_reads``.
 
     ``initial`` is what the objects held before the first operation; see ``with_initial_state``.
     """
@@ -224,7 +224,7 @@ class History:
         return to_frame(self.ops)
 
     def columns(self) -> Columns:
-        """Return the history as arrays, for kernels and statistics.  Cost: O(n), once."""
+        """Return the history as arrays, for JIT functions and statistics.  Cost: O(n), once."""
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         if (columns := self._columns) is None:

@@ -100,8 +100,8 @@ class Journal:
     """The contents of a journal.
 
     Attributes:
-        events: ``events[i]`` is line ``i + 1``.  The first is always ``JournalHeader``.  An empty file has
-            none.
+        events: ``events[i]`` is line ``i + 1``.  The first is always ``JournalHeader``.  An empty
+            file has none.
         torn: Describes the unfinished last line, which was left out; ``None`` if there is none.
         file: The path that it was read from, for messages.
         unknown_fields: The name of each field that no event has, once for each time that it occurs.
@@ -130,8 +130,9 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
-        MalformedHistory: A complete line is not an event, the first line is not an ``JournalHeader``
-            event, or a newer version of Hearsay wrote the file. The error says where.
+        MalformedHistory: A complete line is not an event, the first line is not an
+            ``JournalHeader`` event, or a newer version of Hearsay wrote the file. The error says
+            where.
     """
     file = str(path)
     events: list[Event] = []

@@ -101,7 +101,7 @@ def _parse_op(line: str, number: int) -> Op:
 
 
 class _Parser:
-    """A parser that reads a call and then its outcome from one text, token by token."""
+    """A parser that reads a call and then its outcome from one text, lexeme by lexeme."""
 
     def __init__(self, text: str, line: int) -> None:
         self._text = text
@@ -124,11 +124,11 @@ class _Parser:
         if error_match is not None:
             reason = error_match["reason"] or ""
             return Failed(reason) if error_match["word"] == "failed" else Indeterminate(reason)
-        token = self._take() if self._peek() else ""
-        if token == ":":
-            token = self._take()
+        lexeme = self._take() if self._peek() else ""
+        if lexeme == ":":
+            lexeme = self._take()
         values: tuple[Value, ...] = ()
-        match token, call:
+        match lexeme, call:
             case "->", _:
                 values = self._answers()
             case "swapped", CompareAndSet(expected=expected):
@@ -142,9 +142,9 @@ class _Parser:
             case "" | "ok", _ if is_valid_answer_count(call, 0):
                 pass
             case _:
-                raise self._outcome_error(token, call)
+                raise self._outcome_error(lexeme, call)
         if self._peek() or not is_valid_answer_count(call, len(values)):
-            raise self._outcome_error(self._peek() or token, call)
+            raise self._outcome_error(self._peek() or lexeme, call)
         return Ok(*values)
 
     # --- calls -------------------------------------------------------------------
@@ -158,9 +158,9 @@ class _Parser:
         while self._peek() not in {"", ":", ";", "}", "["} and not self._begins_answer(
             f, arguments
         ):
-            token = self._take()
-            if token != "->":
-                arguments.append(self._scalar(token))
+            lexeme = self._take()
+            if lexeme != "->":
+                arguments.append(self._scalar(lexeme))
         match f, arguments:
             case "read", []:
                 return Read(key)
@@ -202,7 +202,7 @@ class _Parser:
         raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
 
     def _begins_answer(self, f: str, arguments: list[Scalar]) -> bool:
-        """Return whether the next token is the arrow before the answer.
+        """Return whether the next lexeme is the arrow before the answer.
 
         A cas has another arrow, between its two values.
         """
@@ -234,21 +234,21 @@ class _Parser:
     # --- tokens ------------------------------------------------------------------
 
     def _peek(self) -> str:
-        token = _TOKEN.match(self._text, self._offset)
-        return "" if token is None else token[1]
+        lexeme = _TOKEN.match(self._text, self._offset)
+        return "" if lexeme is None else lexeme[1]
 
     def _take(self) -> str:
-        token = _TOKEN.match(self._text, self._offset)
-        if token is None:
+        lexeme = _TOKEN.match(self._text, self._offset)
+        if lexeme is None:
             return ""
-        self._offset = token.end()
-        return token[1]
+        self._offset = lexeme.end()
+        return lexeme[1]
 
     def _key(self, f: str) -> str:
-        token = self._take()
-        if token in _PUNCTUATION:
+        lexeme = self._take()
+        if lexeme in _PUNCTUATION:
             raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
-        return str(self._scalar(token)) if token.startswith('"') else token
+        return str(self._scalar(lexeme)) if lexeme.startswith('"') else lexeme
 
     def _answers(self) -> tuple[Value, ...]:
         values = [self._value()]
@@ -258,35 +258,35 @@ class _Parser:
         return tuple(values)
 
     def _value(self) -> Value:
-        token = self._take()
-        if token != "[":
-            return self._scalar(token)
+        lexeme = self._take()
+        if lexeme != "[":
+            return self._scalar(lexeme)
         elements: list[Scalar] = []
-        while (token := self._take()) not in {"]", ""}:
-            if token != ",":
-                elements.append(self._scalar(token))
+        while (lexeme := self._take()) not in {"]", ""}:
+            if lexeme != ",":
+                elements.append(self._scalar(lexeme))
         return tuple(elements)
 
-    def _scalar(self, token: str) -> Scalar:
-        if token == "nil":
+    def _scalar(self, lexeme: str) -> Scalar:
+        if lexeme == "nil":
             return None
         try:
-            value = json.loads(token)
+            value = json.loads(lexeme)
         except ValueError as error:
-            quotes = f"; texts need quotes: {json.dumps(token)}" if token.isidentifier() else ""
-            problem = f"{token!r} is not a value{quotes}"
+            quotes = f"; texts need quotes: {json.dumps(lexeme)}" if lexeme.isidentifier() else ""
+            problem = f"{lexeme!r} is not a value{quotes}"
             raise MalformedHistory(problem, line=self._line, field="value") from error
         if isinstance(value, bool | int | float | str):
             return value
         raise MalformedHistory(
-            f"{token!r} is not a number, a quoted text, true, false or nil",
+            f"{lexeme!r} is not a number, a quoted text, true, false or nil",
             line=self._line,
             field="value",
         )
 
-    def _outcome_error(self, token: str, call: Call) -> MalformedHistory:
+    def _outcome_error(self, lexeme: str, call: Call) -> MalformedHistory:
         return MalformedHistory(
-            f"{token or 'nothing'!r} is not a possible outcome of {describe_call(call)!r}",
+            f"{lexeme or 'nothing'!r} is not a possible outcome of {describe_call(call)!r}",
             line=self._line,
             field="outcome",
         )

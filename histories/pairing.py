@@ -40,8 +40,8 @@ def history_of(journal: Journal) -> History:
     """Return the history that a journal records.
 
     Raises:
-        MalformedHistory: The events break an invariant of ``Op`` (see ``pair_events``), or their times go
-            backwards.  The error has the file and the line.
+        MalformedHistory: The events break an invariant of ``Op`` (see ``pair_events``), or their
+            times go backwards.  The error has the file and the line.
     """
     return pair_events(_check_time_order(journal), file=journal.file)
 

@@ -95,7 +95,7 @@ class TxnColumns:
     reset: Int32s
 
     def __post_init__(self) -> None:
-        # Numba would compile every kernel a second time for arrays that can be written.
+        # Numba would compile every JIT function a second time for arrays that can be written.
         for field in fields(self):
             if isinstance(column := getattr(self, field.name), np.ndarray):
                 column.flags.writeable = False

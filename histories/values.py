@@ -194,7 +194,7 @@ def value_key(value: object) -> Hashable:
 
 
 def fast_value_key(value: Any) -> Hashable:
-    """Return a key that tells values apart as ``value_key`` does, but is not for ``value_from_key``.
+    """Return a key that compares like ``value_key``, but cannot be turned back into a value.
 
     Most values are ints or tuples of ints. These stand for themselves, as no ``value_key`` does.
     """

@@ -50,7 +50,8 @@ class Catalogue:
         is_default: Returns whether a possible fault is planned unasked. If not, it is planned only
             for a kind that is named, and that has no routine form.
         mechanism: Returns the name of the means by which a fault is injected.
-        unsupported_triggers: Why a kind of trigger cannot fire in this system, for each that cannot.
+        unsupported_triggers: Why a kind of trigger cannot fire in this system, for each that
+            cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
         tolerates: Returns whether the system survives a fault that destroys synced data.
         allows_noop_partitions: True if a single node may be asked to suffer "partition", which

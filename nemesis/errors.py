@@ -1,4 +1,4 @@
-"""The errors of the nemesis package, one class for each kind of mistake."""
+"""The errors of the nemesis package, one class for each kind of error."""
 
 from __future__ import annotations
 

@@ -15,7 +15,8 @@ class Evidence:
     does not count as tested.
 
     Attributes:
-        description: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
+        description: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing
+            to say.
         effect: True if the fault took effect on the system; ``None`` if that is unknown.
     """
 

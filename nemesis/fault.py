@@ -15,8 +15,8 @@ from hearsay.nemesis.faults.clock import AnyClockFault
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.damage import AnyDamageFault
 from hearsay.nemesis.faults.disk import AnyDiskFault
+from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.faults.network import CUT, NetworkFault, Partition, degraded_name
-from hearsay.nemesis.faults.operator import MembershipFault
 from hearsay.nemesis.faults.process import ProcessFault
 
 

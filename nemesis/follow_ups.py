@@ -14,12 +14,12 @@ from msgspec.structs import replace
 
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Shun
-from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.kinds import FaultForm, steps_of
-from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, TriggerNode
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger

@@ -9,12 +9,12 @@ from typing import TypeVar, assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.base import ClusterView, Hit, LinkFault, NodeFault
 from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.outage import Outage
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, ResolvedTarget, TriggerNode
 
 _Result = TypeVar("_Result")

@@ -34,6 +34,7 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
@@ -58,7 +59,6 @@ from hearsay.nemesis.faults.network import (
     SplitMessages,
     Throttle,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_NODES_MIN
@@ -85,8 +85,8 @@ SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
 class FaultSeries:
     """Faults that are injected one after another at a fixed rate, such as a rolling restart.
 
-    Every ``period_ns`` the next fault begins, and it is undone ``active_ns`` later. After the last of
-    ``faults``, the series starts over.
+    Every ``period_ns`` the next fault begins, and it is undone ``active_ns`` later. After the last
+    of ``faults``, the series starts over.
     """
 
     faults: tuple[Fault, ...]

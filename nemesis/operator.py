@@ -7,8 +7,8 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Gen
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.mistakes import UserException, defined_at
 from hearsay.base.names import NodeId
+from hearsay.base.user_errors import UserException, defined_at
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.nemesis.errors import FaultFailed
 from hearsay.nemesis.evidence import Evidence, merge_evidence
@@ -217,7 +217,8 @@ class Operator(NodeHooks):
         """Return the result of ``function``, which runs ``method`` or a half of it.
 
         Raises:
-            FaultFailed: It failed. If that is the user's mistake, the run is also told to heal and end.
+            FaultFailed: It failed. If that is the user's error, the run is also told to heal and
+                end.
         """
         try:
             async with asyncio.timeout(CONTROL_TIMEOUT_S):

@@ -94,7 +94,10 @@ class Outage:
         after = before.union(nodes) - self.removed
         if not before or len(after) <= self._tolerated_failures(view):
             return ""
-        return f"no majority is left, because {_describe_nodes(sorted(before), 'already out of action')}"
+        return (
+            "no majority is left,"
+            f" because {_describe_nodes(sorted(before), 'already out of action')}"
+        )
 
     def _limit_to_minority(self, hit: ResolvedTarget, view: ClusterView) -> ResolvedTarget:
         members = [node for node in hit.nodes if node not in self.removed]
@@ -107,7 +110,10 @@ class Outage:
             raise NoTarget(f"{out}; hitting another node would leave no majority")
         chosen = view.rng.sample(members, budget)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
-        note = f"some nodes were spared to keep a majority: {_describe_nodes(others, 'already out of action')}"
+        note = (
+            "some nodes were spared to keep a majority:"
+            f" {_describe_nodes(others, 'already out of action')}"
+        )
         return ResolvedTarget(nodes, "; ".join(filter(None, (hit.note, note))))
 
     def _tolerated_failures(self, view: ClusterView) -> int:

@@ -12,7 +12,7 @@ from itertools import combinations
 from typing import Final
 
 from hearsay.base.names import NodeId
-from hearsay.histories.quantities import list_names, natural_key
+from hearsay.histories.formatting import list_names, natural_key
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape
 

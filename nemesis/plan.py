@@ -259,7 +259,7 @@ def _plan_paced(
     | None,
     scale: float,
 ) -> list[TimedFault]:
-    """Schedule ``forms`` one after another until ``last_ns``; ``follow_up`` adds their follow-ups."""
+    """Schedule ``forms`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
 
     def sample_ns(limits_ms: tuple[int, int]) -> int:
         return round(scale * rng.randint(*limits_ms)) * MS

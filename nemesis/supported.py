@@ -9,10 +9,11 @@ from functools import cache
 from typing import Final
 
 from hearsay.base.errors import BadInput
-from hearsay.base.mistakes import defined_at
 from hearsay.base.names import SECOND
+from hearsay.base.user_errors import defined_at
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.clocks.leased_time import vdso_unsupported_reason
+from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.custom import Custom
@@ -28,7 +29,6 @@ from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultForm, FaultKind, FaultS
 from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
-from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
@@ -52,8 +52,9 @@ class Mechanism:
 
     Attributes:
         name: What the list of faults prints after "by", such as "a packet switch".
-        unsupported_reason: Finds out, by trying, why it does not work on this machine, and returns that with
-            the remedy; or ``None``.  It is called only if a fault that is asked for needs it.
+        unsupported_reason: Finds out, by trying, why it does not work on this machine, and returns
+            that with the remedy; or ``None``.  It is called only if a fault that is asked for needs
+            it.
     """
 
     name: str

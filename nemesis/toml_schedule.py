@@ -238,7 +238,7 @@ class _FaultTable:
         extra_keys: Sequence[str],
         defaults: Mapping[str, Any] | None = None,
     ) -> Any:
-        """Make a ``kind`` of the fields in ``given``, which may also have the fields ``extra_keys``."""
+        """Make a ``kind`` of the fields in ``given``, which may also have ``extra_keys``."""
         known = {name.removesuffix("_ns"): name for name in kind.__struct_fields__}
         stored = dict(defaults or {})
         for name, value in given.items():

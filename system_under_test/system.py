@@ -197,7 +197,7 @@ class System(abc.ABC):
 
     @property
     def promises(self) -> str:
-        """Return what your system guarantees; its runs are judged by this.
+        """Return what your system guarantees; its runs are checked by this.
 
         An attribute, ``promises = "..."``, does the same.  It is a condition for single
         objects ("linearizable", "sequential" ...) or a consistency model for transactions

@@ -14,7 +14,7 @@ from tests.hearsay.test_installed import GENERATED
 from tests.processes import ROOT
 
 LITTER: Final = (
-    ".kernels/kernel.nbi",
+    ".jit_cache/function.nbi",
     "checker/__pycache__/base.cpython-311.pyc",
     "examples/__pycache__/client.cpython-311.pyc",
     "hearsay/report/script/node_modules/tool/index.js",

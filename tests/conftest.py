@@ -18,7 +18,7 @@ import pytest
 from hypothesis import settings
 
 from hearsay.base.garbage_collection import relax_gc
-from hearsay.base.kernel_cache import use_jit_cache
+from hearsay.base.jit_cache import use_jit_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 

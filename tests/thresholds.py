@@ -22,8 +22,8 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.linearizability.engines.TINY_OPS_MAX": (0, _NEVER),
     "checker.linearizability.engines.EASY_STATES_MAX": (1, 20_000),
     "checker.linearizability.engines.SMALL_STATES_MAX": (1, _NEVER),
-    "checker.linearizability.explanation.minimal._EASY_STATES_MAX": (1, 5_000),
-    "checker.linearizability.explanation.minimal._INITIAL_WINDOW": (1, _NEVER),
+    "checker.linearizability.explanation.shrink._EASY_STATES_MAX": (1, 5_000),
+    "checker.linearizability.explanation.shrink._INITIAL_WINDOW": (1, _NEVER),
     "checker.linearizability.search.compiled.depth_first._INITIAL_ROWS": (4, 2**14),
     "checker.linearizability.search.compiled.encode._CODES_MAX": (0, 2**31),
     "checker.linearizability.search.compiled.engine.DFS_WORK_PER_OP": (0, 4),
@@ -34,14 +34,14 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.linearizability.search.compiled.steps.INITIAL_STEPS": (16, 2**14),
     "checker.linearizability.weaker.sequential._FIRST_ROUND_STATES_MAX": (1, _NEVER),
     "checker.transactions.check._ALL_MODELS_TXNS_MAX": (0, _NEVER),
-    "checker.transactions.engine.COMPILE_STEPS_MIN": (0, _NEVER),
-    "checker.transactions.polygraph.knowledge.BLOCK_BYTES": (1, _NEVER),
+    "checker.transactions.backend.COMPILE_STEPS_MIN": (0, _NEVER),
+    "checker.transactions.polygraph.causal_order.BLOCK_BYTES": (1, _NEVER),
     "checker.transactions.polygraph.refuter.TXNS_MAX": (0, _NEVER),
     "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
     "checker.transactions.polygraph.visibility.VECTOR_CLOCK_TXNS_MIN": (0, _NEVER),
-    "histories.formats.logs._BATCH_LINES": (1, _NEVER),
-    "histories.formats.source.BLOCK_BYTES": (64, 2**24),
-    "histories.formats.syntax.edn._CACHE_ENTRIES_MAX": (0, _NEVER),
+    "histories.formats.jepsen_log._BATCH_LINES": (1, _NEVER),
+    "histories.formats.text_file.BLOCK_BYTES": (64, 2**24),
+    "histories.formats.edn._CACHE_ENTRIES_MAX": (0, _NEVER),
     "histories.journal._BLOCK_BYTES": (1, 2**24),
 }
 """The low and the high value of each threshold."""
@@ -57,5 +57,5 @@ def force_thresholds(side: str, patch: pytest.MonkeyPatch) -> None:
         for module in [homes[path]] if name.startswith("_") else ours:
             if vars(module).get(name) is usual:
                 patch.setattr(module, name, values[SIDES.index(side)])
-    if side == "high":  # Once compiled kernels are loaded, they serve for all sizes.
-        homes["checker.transactions.engine.COMPILE_STEPS_MIN"]._compiled.cache_clear()
+    if side == "high":  # Once JIT functions are loaded, they serve for all sizes.
+        homes["checker.transactions.backend.COMPILE_STEPS_MIN"]._compiled.cache_clear()

@@ -9,7 +9,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
 from hearsay.checker.base import Checker
-from hearsay.checker.functions import CheckerFunction
+from hearsay.checker.function_checker import CheckerFunction
 from hearsay.checker.metrics import Metric
 from hearsay.checker.model import Model
 from hearsay.histories.call import Call, function_name
@@ -33,7 +33,7 @@ FINAL_CALLS_MAX: Final = 10_000
 
 
 class Workload:
-    """One kind of test: the calls that clients make, and how their answers are judged.
+    """One kind of test: the calls that clients make, and how their answers are checked.
 
     Write ``calls`` or ``generator``, and give it a ``model``, ``checkers`` or both::
 
@@ -71,7 +71,7 @@ class Workload:
             after an anomaly, the search for the ``model`` gets only a few seconds.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
-            An answer of another shape is a mistake of the client, and ends the run with exit code
+            An answer of another shape is an error of the client, and ends the run with exit code
             2.  The answers to calls that are not listed may have any shape.
         first_read: A call that changes nothing.  A live run repeats it until it is answered, and
             only then begins, so that the client is seen to answer for an empty system.

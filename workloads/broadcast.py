@@ -7,7 +7,7 @@ from every node.
 
 Finds: elements that are missing for good although they were acknowledged or seen, elements that
 nobody added, and duplicates.
-Misses: the order of messages.  How late an element appears is measured, and judged only if you set
+Misses: the order of messages.  How late an element appears is measured, and checked only if you set
 a limit (set-full requires it to appear immediately).
 """
 

@@ -10,10 +10,11 @@ from typing import Final, cast
 
 from hearsay.checker.base import Checker
 from hearsay.checker.final_answers import FinalAnswersChecker
-from hearsay.checker.functions import as_checkers
+from hearsay.checker.function_checker import as_checkers
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.vacuity import VacuityChecker
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
 from hearsay.workloads.errors import BadSetting, UnknownWorkload
@@ -26,7 +27,6 @@ from hearsay.workloads.options import (
     suggest_options,
     with_settings,
 )
-from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 _MODULES: Final[Mapping[str, str]] = MappingProxyType(
     {

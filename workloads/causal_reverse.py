@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from hearsay.checker.by_workload.orders import CausalReverseChecker
+from hearsay.checker.by_workload.write_order import CausalReverseChecker
 from hearsay.histories.formats.codecs.orders import PresenceCodec
 from hearsay.workloads.long_fork import LongFork
 
 
 class CausalReverse(LongFork):
-    """The calls of long-fork, judged by real time."""
+    """The calls of long-fork, checked by real time."""
 
     name = "causal-reverse"
     checkers = (CausalReverseChecker(),)

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from hearsay.checker.base import Checker
-from hearsay.checker.by_workload.orders import LongForkChecker
+from hearsay.checker.by_workload.write_order import LongForkChecker
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS

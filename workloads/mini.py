@@ -2,7 +2,7 @@
 
 A transaction reads every register before it writes it, so the order of all writes is known.  Such
 short transactions suffice to show the classic isolation anomalies.  They are aborted less often
-than long ones, so more of them can be judged (Huang et al. 2025, "MTC").
+than long ones, so more of them can be checked (Huang et al. 2025, "MTC").
 
 Finds: lost updates, write skew, fractured and stale reads, and long forks.
 Misses: anomalies that need a transaction that writes without reading.

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.checker.by_workload.orders import SequentialChecker
+from hearsay.checker.by_workload.write_order import SequentialChecker
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.codecs.orders import SubkeyCodec
 from hearsay.workloads.base import Workload

@@ -20,7 +20,7 @@ from hearsay.workloads.lists import ListWorkload
 
 
 class SessionGuarantees(ListWorkload):
-    """The calls of the workload list, judged session by session."""
+    """The calls of the workload list, checked session by session."""
 
     name = "session-guarantees"
     model = None

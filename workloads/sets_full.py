@@ -24,7 +24,7 @@ from hearsay.workloads.sets import SetWorkload
 
 
 class SetFull(SetWorkload):
-    """The calls of the workload set, judged element by element."""
+    """The calls of the workload set, checked element by element."""
 
     name = "set-full"
     model = None

@@ -1,6 +1,6 @@
 """The shapes of answers: what a client must put into ``Ok`` for each call of a workload.
 
-A shape says nothing about content.  A wrong shape is the client's mistake, and would make checkers
+A shape says nothing about content.  A wrong shape is the client's error, and would make checkers
 misread the answer; wrong content is the system's fault.
 """
 

@@ -13,8 +13,8 @@ from enum import Enum
 from typing import Final, Literal
 
 from hearsay.checker.base import Checker
+from hearsay.checker.by_workload.own_writes import OwnWritesChecker
 from hearsay.checker.by_workload.replication import ReplicationChecker
-from hearsay.checker.by_workload.weak_isolation import OwnWritesChecker
 from hearsay.histories.call import Append, Call, MicroOp, Read, Txn, Write
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
@@ -70,7 +70,7 @@ class TxnWorkload(Workload):
 
     @property
     def sanity_checkers(self) -> tuple[Checker, ...]:
-        """Return the checkers that judge beside that of the consistency model."""
+        """Return the checkers that check beside that of the consistency model."""
         return (OwnWritesChecker(), ReplicationChecker()) if self.demands == "sanity" else ()
 
     def write(self, key: str, value: int) -> MicroOp:

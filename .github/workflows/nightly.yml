@@ -44,25 +44,25 @@ jobs:
           sudo -n sysctl kernel.apparmor_restrict_unprivileged_userns=0 ||
             echo "The setting is unchanged; only --network hosts may need it."
 
-      - name: Name the cache of compiled kernels
-        id: kernels
+      - name: Name the cache of JIT functions
+        id: jit
         # Runners differ in their processors, and "generic" machine code suits all of them.
         run: |
           echo "NUMBA_CPU_NAME=generic" >> "$GITHUB_ENV"
-          echo "NUMBA_CACHE_DIR=$RUNNER_TEMP/kernels" >> "$GITHUB_ENV"
+          echo "NUMBA_CACHE_DIR=$RUNNER_TEMP/jit" >> "$GITHUB_ENV"
           digest=$(python -c '
           import importlib.metadata, sys
           for name in "hearsay", "numba", "numpy":
               print(sys.version, importlib.metadata.distribution(name).read_text("RECORD"))
           ' | sha256sum | cut -c 1-16)
-          echo "key=hearsay-kernels-$(uname -m)-$digest" >> "$GITHUB_OUTPUT"
+          echo "key=hearsay-jit-$(uname -m)-$digest" >> "$GITHUB_OUTPUT"
 
       - uses: actions/cache/restore@v5
         with:
-          path: ${{ runner.temp }}/kernels
-          # Each job saves under a key of its own, because it may compile more kernels.
-          key: ${{ steps.kernels.outputs.key }}-${{ github.run_id }}
-          restore-keys: ${{ steps.kernels.outputs.key }}-
+          path: ${{ runner.temp }}/jit
+          # Each job saves under a key of its own, because it may compile more functions.
+          key: ${{ steps.jit.outputs.key }}-${{ github.run_id }}
+          restore-keys: ${{ steps.jit.outputs.key }}-
 
       - name: Run the campaign
         env:
@@ -71,11 +71,11 @@ jobs:
           python -m nox -s nightly -- --budget "$LIMIT" \
             --markdown "$GITHUB_STEP_SUMMARY" --junit "$RUNNER_TEMP/nightly/junit.xml"
 
-      - if: always() && steps.kernels.outcome == 'success'
+      - if: always() && steps.jit.outcome == 'success'
         uses: actions/cache/save@v5
         with:
-          path: ${{ runner.temp }}/kernels
-          key: ${{ steps.kernels.outputs.key }}-${{ github.run_id }}
+          path: ${{ runner.temp }}/jit
+          key: ${{ steps.jit.outputs.key }}-${{ github.run_id }}
 
       - name: Pack the summary, the failed runs and their shrunk tests
         if: always()

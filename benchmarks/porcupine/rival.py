@@ -1,4 +1,4 @@
-"""Judge histories with Porcupine, a linearizability checker in Go; ``go build`` downloads it."""
+"""Check histories with Porcupine, a linearizability checker in Go; ``go build`` downloads it."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class Porcupine:
 
 @contextmanager
 def porcupine(program: Path, model: str, history: History, limit: float) -> Iterator[Porcupine]:
-    """Start the executable ``program`` and let it load ``history``, to be judged by ``model``.
+    """Start the executable ``program`` and let it load ``history``, to be checked by ``model``.
 
     ``limit`` is how many CPU seconds it has for all checks together.
     """

@@ -12,14 +12,14 @@ from fractions import Fraction
 from math import isfinite
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import ReadPairs, Tally, anomaly, snapshots
+from hearsay.checker.by_workload.common import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.abridging import UNABRIDGED_MAX
 from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import format_count
 
 _SOURCE = "Jepsen, bank"
 
@@ -80,7 +80,10 @@ class BankChecker:
             actual = sum(amounts.values())
             total = actual if total is None else total
             if actual != total:
-                text = f"{who} saw balances that sum to {_format_amount(actual)}, not {_format_amount(total)}"
+                text = (
+                    f"{who} saw balances that sum to {_format_amount(actual)},"
+                    f" not {_format_amount(total)}"
+                )
                 yield anomaly(
                     "wrong-total", _SOURCE, (op,), text, _detail_lines(read, last_correct)
                 )

@@ -9,12 +9,12 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
-from hearsay.histories.ending import final_reads, marks_final_reads
+from hearsay.histories.final_reads import final_reads, marks_final_reads
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
@@ -114,8 +114,8 @@ def _check_early_reads(key: str, part: History, initial: int, sums_max: int) -> 
 class _Answer:
     """A counter ``value`` that ``op`` returned, with the increments that it may include.
 
-    ``required_sum`` is the sum of the changes that the value must include. ``open_deltas`` lists the changes
-    that it may or may not include.
+    ``required_sum`` is the sum of the changes that the value must include. ``open_deltas`` lists
+    the changes that it may or may not include.
     """
 
     op: Op

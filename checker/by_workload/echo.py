@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.verdict import Observations, Verdict, conclude
 from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Txn, Write
 from hearsay.histories.history import History

@@ -4,7 +4,7 @@ Each key is stored as two lists, called *cells*. A transaction reads both and ap
 found both empty, its insert counts as successful. Two transactions that append to different cells
 have no write conflict, so a system that allows write skew may let both succeed.
 
-Jepsen's test of this anomaly judges the inserts only. This checker also checks that all
+Jepsen's test of this anomaly checks the inserts only. This checker also checks that all
 transactions are serializable, including those that only read.
 """
 
@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude

@@ -4,7 +4,7 @@ A log may show a message late, so a message that was never polled is no error by
 if a later message of the same log was polled, or if a consumer of that log polled after the last
 send of the history and got nothing.  ``commits`` has the rules for committed offsets.
 
-Transactions that did not end well are judged as by Jepsen. Their polls show what is at an offset,
+Transactions that did not end well are checked as by Jepsen. Their polls show what is at an offset,
 but deliver nothing. One of unknown outcome has committed if any of its messages was delivered.
 """
 
@@ -17,8 +17,8 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.by_workload.consumer_groups import CommittedOffsets
+from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
+from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
@@ -205,8 +205,8 @@ class _LogTxn:
 class _Log:
     """The messages of one log, and the transactions that used it.
 
-    ``by_offset[offset]`` maps each message seen at that offset to the first transaction to see it there.
-    ``empty_polls`` has the polls that got nothing, each with its first offset, if known.
+    ``by_offset[offset]`` maps each message seen at that offset to the first transaction to see it
+    there. ``empty_polls`` has the polls that got nothing, each with its first offset, if known.
     """
 
     key: str
@@ -282,7 +282,8 @@ class _Log:
             )
             never = " by a transaction that ended ok" if message.non_ok_poll else ""
             text = (
-                f"{_describe_message(message)} was {sent} at {where}, but never polled{never}, although "
+                f"{_describe_message(message)} was {sent} at {where},"
+                f" but never polled{never}, although "
                 f"{reason} polled{' after the last send' if poll is empty else ''}"
             )
             ops = filter(None, [message.acknowledged, message.non_ok_poll, poll])
@@ -408,7 +409,10 @@ class _Log:
         for message_id in dict.fromkeys(
             record.message_id for record in txn.polls if record.message_id in own
         ):
-            text = f"process {process} polled {self._describe(message_id)} in the transaction that sent it"
+            text = (
+                f"process {process} polled {self._describe(message_id)}"
+                " in the transaction that sent it"
+            )
             yield self._anomaly("precommitted-read", (txn.op,), text)
 
     @property

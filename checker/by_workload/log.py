@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
@@ -83,8 +83,8 @@ def _has_offsets(op: Op) -> bool:
 class _Log:
     """One log, as its reads show it.
 
-    ``by_position`` maps each position to its entry and the first read that saw it. ``positions`` maps each
-    entry to its position. ``empty`` has the positions of the entries whose value is nil.
+    ``by_position`` maps each position to its entry and the first read that saw it. ``positions``
+    maps each entry to its position. ``empty`` has the positions of the entries whose value is nil.
     """
 
     key: str
@@ -130,7 +130,8 @@ class _Log:
                 if known != entry_id:
                     text = (
                         f"entry {position} of {describe_key(self.key)} differs between two reads:"
-                        f" {describe_value(value_from_key(known))} in one, {describe_value(value)} in the"
+                        f" {describe_value(value_from_key(known))} in one,"
+                        f" {describe_value(value)} in the"
                         " other"
                     )
                     yield self._anomaly(

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, Literal, TypeAlias
 
-from hearsay.checker.by_workload.answers import anomaly, elements_of
+from hearsay.checker.by_workload.common import anomaly, elements_of
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_left_out, with_loss
 from hearsay.histories.call import (
     Add,
@@ -27,7 +27,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.ending import final_reads, marks_final_reads, steps_of, values_read
+from hearsay.histories.final_reads import final_reads, marks_final_reads, steps_of, values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
@@ -225,7 +225,8 @@ class _KeyHistory:
                 "Jepsen, final reads",
                 (writers[value_key(this)][-1], writers[value_key(that)][-1], one, other),
                 f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
-                f" {describe_value(this)}, and {_describe_reader(other)} read {describe_value(that)}",
+                f" {describe_value(this)},"
+                f" and {_describe_reader(other)} read {describe_value(that)}",
             )
 
     def _is_initial(self, value: Value) -> bool:

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.checker.by_workload.answers import anomaly, elements_of, identities_of
+from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Value, Write
-from hearsay.histories.ending import steps_of
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget, count_observations
-from hearsay.checker.by_workload.answers import elements_of
+from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Append, Ok, Read, Value, Write
-from hearsay.histories.ending import steps_of, values_read
+from hearsay.histories.final_reads import steps_of, values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import Op

@@ -12,15 +12,15 @@ from typing import ClassVar
 
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import format_count
 from hearsay.histories.values import value_key
 
 _SOURCE = "Terry et al. 1994"
@@ -47,8 +47,8 @@ _EXPLANATIONS = {
 class _Session:
     """The values that one process has read from a key and appended to it.
 
-    ``longest_read`` is the process's longest read so far, with the elements that it returned. ``appended``
-    lists the process's acknowledged appends.
+    ``longest_read`` is the process's longest read so far, with the elements that it returned.
+    ``appended`` lists the process's acknowledged appends.
     """
 
     longest_read: tuple[Op, tuple[Hashable, ...]] | None = None
@@ -57,7 +57,7 @@ class _Session:
 
 @dataclass(frozen=True, slots=True)
 class _SessionAppend:
-    """An append of the element ``element_id``, with what its process had read and appended before."""
+    """An append of ``element_id``, with what its process had read and appended before."""
 
     op: Op
     element_id: Hashable

@@ -9,15 +9,15 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly, elements_of, identities_of
+from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
 from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
-from hearsay.histories.ending import final_reads, marks_final_reads
+from hearsay.histories.final_reads import final_reads, marks_final_reads
+from hearsay.histories.formatting import format_count, list_names, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import FOREVER, Op, precedes
-from hearsay.histories.quantities import format_count, list_names, natural_key
 from hearsay.histories.values import fast_value_key
 
 _SOURCE: Final = "Jepsen, set-full"
@@ -182,7 +182,10 @@ class _Set:
         later_reads = [op for op in element.seen.values() if not precedes(op, read)]
         suffix = "and that set had no final read"
         if later_reads:
-            suffix = f"although it is there again at {time_formatter_for((read, later_reads[-1]))(later_reads[-1].completed)}"
+            suffix = (
+                "although it is there again at"
+                f" {time_formatter_for((read, later_reads[-1]))(later_reads[-1].completed)}"
+            )
         value = describe_value(element.value)
         key = describe_key(self.key)
         missed = f"process {read.process} did not find {value}"

@@ -12,15 +12,15 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
+from hearsay.histories.formatting import format_count, format_times
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import format_count, format_times
 from hearsay.histories.values import value_key
 
 _LABELS: Final = OriginLabels.with_one_kind("Jepsen, total-queue", "enqueued", "unexpected-element")
@@ -94,7 +94,10 @@ class TotalQueueChecker:
                     found.append(_anomaly("duplicated-element", key, element, text))
                 elif element.missing and has_ok_dequeue and missing > unknown_dequeues:
                     came_out = f"came out only {format_times(taken)}" if taken else "never came out"
-                    text = f"was put into {{queue}} {format_times(element.acknowledged)}, but {came_out}"
+                    text = (
+                        f"was put into {{queue}} {format_times(element.acknowledged)},"
+                        f" but {came_out}"
+                    )
                     found.append(_anomaly("lost-element", key, element, text))
         unseen = tally.left_out.get(_UNDRAINED, 0)
         undecided = None

@@ -6,7 +6,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.verdict import Verdict, conclude
 from hearsay.histories.call import GenerateId, Ok, observes
 from hearsay.histories.history import History

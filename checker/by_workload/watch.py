@@ -21,7 +21,7 @@ from typing import Final, TypeAlias
 
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
@@ -262,7 +262,8 @@ class _Log:
     ) -> Iterator[Anomaly]:
         """Report the first event that ``watch`` skipped, if any.
 
-        ``known`` has all events, sorted by revision. ``last_revisions`` is the result of ``_last_revisions``.
+        ``known`` has all events, sorted by revision. ``last_revisions`` is the result of
+        ``_last_revisions``.
         """
         seen = set(watch.seen)
         last, event_id = max(watch.seen, key=_REVISION)

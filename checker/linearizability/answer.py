@@ -39,10 +39,10 @@ class NotLinearizable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Undecided:
-    """The engine gave up, or it cannot judge such a history.
+    """The engine gave up, or it cannot check such a history.
 
     Attributes:
-        reason: A sentence that says why the engine cannot judge the history.
+        reason: A sentence that says why the engine cannot check the history.
         cause: The budget that ran out, if one did.
         op_index: The index (or row) of the operation at whose completion the search gave up.
         configurations: Number of configurations that the search had explored by then.

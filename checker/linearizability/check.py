@@ -13,7 +13,7 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import ClassVar, Final, Generic, TypeAlias, assert_never
 
-from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.causes import Cause
@@ -39,13 +39,13 @@ from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.model import Model, State, by_object
 from hearsay.checker.models.catalogue import identify_stock_model
 from hearsay.checker.models.guarded import GuardedModel
-from hearsay.checker.models.shortcuts import check_with_model, model_for, prepare_model
+from hearsay.checker.models.preparation import check_with_model, model_for, prepare_model
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import format_count
 
 _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
@@ -105,8 +105,8 @@ def check(
         history: Operations on any number of keys.
         model: The specification that each key must meet, if its keys are independent.
         budget: ``states_max`` and ``bytes_max`` apply to each key, the deadline to all together.
-        map_keys: The ``map`` function to use for the keys that need a long search.  Threads help, as
-            the compiled search releases the GIL.
+        map_keys: The ``map`` function to use for the keys that need a long search.  Threads help,
+            as the compiled search releases the GIL.
 
     Returns:
         ``Invalid`` with one anomaly for each key that is not linearizable; its evidence is a
@@ -116,7 +116,7 @@ def check(
 
     Raises:
         UnknownCall: The model does not know some call.
-        UserCodeFailed: The model is a user's, and has a mistake.
+        UserCodeFailed: The model is a user's, and has an error.
     """
 
     def check_with(history: History, model: Model[State]) -> Verdict:
@@ -190,7 +190,7 @@ def _find_linearization(
     stock_model = identify_stock_model(model)
     if stock_model is not None:
         # Imported late, as it imports numba, which small and easy histories do not need.
-        from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
+        from hearsay.checker.linearizability.near_linear.dispatch import dispatch  # noqa: PLC0415
 
         answer = dispatch(part.columns(), *stock_model)
         if isinstance(answer, Linearizable):
@@ -228,7 +228,7 @@ def _check_near_linear(
     if stock_model is None or not wanted:
         return verdicts
     from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
-    from hearsay.checker.linearizability.near_linear.choose import dispatch_all  # noqa: PLC0415
+    from hearsay.checker.linearizability.near_linear.dispatch import dispatch_all  # noqa: PLC0415
 
     requested = set(wanted)
     ops = history.ops
@@ -251,7 +251,7 @@ def _check_near_linear(
 def _try_check_key(
     parts: Mapping[str, History], model: Model[State], budget: Budget, small_ops_max: int, key: str
 ) -> KeyVerdict:
-    """Judge one key; if the search crashes, the key is inconclusive."""
+    """Check one key; if the search crashes, the key is inconclusive."""
     try:
         return _check_key(key, parts[key], model, budget, small_ops_max)
     except (CheckerError, UserCodeFailed):

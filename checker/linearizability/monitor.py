@@ -13,7 +13,7 @@ from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import IncrementalSearch, SearchCounterexample
 from hearsay.checker.model import Model, State, object_key
-from hearsay.checker.models.shortcuts import prepare_model
+from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
@@ -39,15 +39,15 @@ class LinearizabilityMonitor(Generic[State]):
     """A checker that is fed with calls and their outcomes, in time order, as they happen.
 
     Any call that is in flight when an answer arrives may still explain that answer. So the answer
-    is judged only once all those calls have their outcomes.  The monitor keeps only the operations
-    that are not judged yet, and the indeterminate ones that may change the state.
+    is checked only once all those calls have their outcomes.  The monitor keeps only the operations
+    that are not checked yet, and the indeterminate ones that may change the state.
     """
 
     def __init__(self, model: Model[State], budget: Budget) -> None:
         """Create a monitor for objects that behave as ``model``.
 
-        If judging a single answer takes more than ``budget.states_max`` configurations, the monitor
-        stops checking that key.
+        If checking a single answer takes more than ``budget.states_max`` configurations, the
+        monitor stops checking that key.
         """
         self.model: Model[State] = prepare_model(model)
         self._budget = budget
@@ -86,7 +86,7 @@ class LinearizabilityMonitor(Generic[State]):
         return self._check_until(self._horizon(at))
 
     def pending_count(self) -> int:
-        """Return the number of operations that are in flight or wait to be judged."""
+        """Return the number of operations that are in flight or wait to be checked."""
         return len(self._in_flight) + sum(len(key.ops) for key in self._keys.values())
 
     def _enqueue(self, op: Op) -> None:
@@ -102,7 +102,7 @@ class LinearizabilityMonitor(Generic[State]):
             heapq.heappush(key.events, (op.completed, True, op.index))
 
     def _horizon(self, now: Nanos) -> Nanos:
-        """Return the time up to which the history can be judged: earlier calls all have outcomes.
+        """Return the time up to which the history can be checked: earlier calls all have outcomes.
 
         This is the invocation time of the oldest call in flight, or ``now`` if there is none.
         """

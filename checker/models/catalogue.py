@@ -9,12 +9,12 @@ from typing import Any, Final
 from hearsay.checker.model import Model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
+from hearsay.checker.models.preparation import prepare_model
+from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel, UniqueIds
-from hearsay.checker.models.shortcuts import prepare_model
-from hearsay.checker.models.stand_in import ModelProxy
 from hearsay.checker.models.store import KeyValueStore, MultiRegister
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned_register import VersionedRegister

@@ -1,4 +1,4 @@
-"""Ask a user's model in such a way that none of its mistakes can become a verdict."""
+"""Ask a user's model in such a way that none of its errors can become a verdict."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from hearsay.base.mistakes import UserCodeFailed, user_error_in, wrap_user_errors
+from hearsay.base.user_errors import UserCodeFailed, user_error_in, wrap_user_errors
 from hearsay.checker.errors import CheckerError, UnknownCall
 from hearsay.checker.model import Choice, Inconsistent, Model, compare_answer
+from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.snapshot import Snapshot
-from hearsay.checker.models.stand_in import ModelProxy
 from hearsay.histories.call import Call, Ok, StoredCall, Value
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History, InitialState

@@ -126,7 +126,7 @@ def _elements(value: Hashable) -> tuple[Hashable, ...]:
 
 
 def _is_list(value: Hashable) -> bool:
-    """Return whether ``value``, as tagged by ``value_key()``, stands for a list and not a scalar."""
+    """Return whether ``value``, as tagged by ``value_key()``, is a list and not a scalar."""
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 
@@ -136,7 +136,7 @@ def describe_identity(value: Hashable) -> str:
 
 
 def read_mismatch(container: str, answer: object, held: Iterable[Hashable]) -> Inconsistent:
-    """Say how a read differs from a list or set (``container``) with these ``value_key`` elements."""
+    """Say how a read differs from a list or set with these ``value_key`` elements."""
     if not isinstance(answer, tuple | None):
         return Inconsistent(f"the read answered {describe_value(answer)}, which is no {container}")
     values = map(value_from_key, held)

@@ -10,7 +10,6 @@ from bisect import bisect_left, insort
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, describe_nodes
 from hearsay.checker.raft.leader_completeness import (
     LeaderCompleteness,
     MissingEntries,
@@ -29,6 +28,7 @@ from hearsay.checker.raft.prefix import (
     prefix_at,
     side_by_side,
 )
+from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, describe_nodes
 from hearsay.histories.cluster.trace import Answered
 
 BEFORE_ALL_TERMS: Final = -1
@@ -137,10 +137,12 @@ class ClusterMonitor:
                 differs_at = common_prefix(other, prefix).index + 1
                 self._violations.report(
                     Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.seen, ref)} had different entries of term {term} at index"
+                    f"{describe_nodes(other.seen, ref)} had different"
+                    f" entries of term {term} at index"
                     f" {prefix.index}{other.seen.difference_from(ref)}"
                     if differs_at == prefix.index
-                    else f"{describe_nodes(other.seen, ref)} both had an entry {prefix.index} of term"
+                    else f"{describe_nodes(other.seen, ref)} both had an"
+                    f" entry {prefix.index} of term"
                     f" {term}, but their logs before it differ, from entry {differs_at} on",
                     other.seen,
                     ref,
@@ -256,7 +258,7 @@ class ClusterMonitor:
         self._report_lost_answer(self._acknowledged.record_required(term, log, ref))
 
     def finish(self, gaps: TraceGaps, violations: Violations) -> None:
-        """Run the checks that need all events, such as vote counts, and report to ``violations``."""
+        """Run the checks that need all events, such as vote counts."""
         for by_term in self._leader_commits:
             for (_, voters), records in by_term.items():
                 for record in records:

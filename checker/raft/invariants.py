@@ -1,4 +1,4 @@
-"""Judge a finished run by whatever evidence its nodes gave: traces, polls or both."""
+"""Check a finished run by whatever evidence its nodes gave: traces, polls or both."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Final, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.findings import Violations, Witness
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
+from hearsay.checker.raft.violations import Violations, Witness
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.quantities import format_count_phrase
+from hearsay.histories.formatting import format_count_phrase
 
 EVENTS_PER_DEADLINE_CHECK: Final = 4_096
 """A check of traces looks at its deadline once in this many events."""
@@ -63,7 +63,7 @@ def check_invariants(sources: Iterable[FactSource]) -> Verdict | None:
 
 
 def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -> Verdict:
-    """Judge a run by what its nodes say they did.
+    """Check a run by what its nodes say they did.
 
     Args:
         traces: All events of each node in its own order, restarts included.

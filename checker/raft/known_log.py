@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hearsay.checker.raft.findings import Witness
 from hearsay.checker.raft.ledger import KnownEntry
+from hearsay.checker.raft.violations import Witness
 
 
 class KnownLog:

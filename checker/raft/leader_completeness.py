@@ -9,9 +9,9 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 
-from hearsay.checker.raft.findings import TraceRef
+from hearsay.checker.log_diff import LogDiff
 from hearsay.checker.raft.prefix import Prefix, common_prefix, has_prefix, side_by_side
-from hearsay.checker.two_logs import LogDiff
+from hearsay.checker.raft.violations import TraceRef
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +58,11 @@ class LeaderCompleteness:
     may be recorded in any order. Comparing every promise with every leader's log would be slow, so
     two summaries are kept, both sorted by term:
 
-    1. A new leader's log is compared with ``_longest_required[k]``, the longest promise in the terms up to
-       ``_required_terms[k]``. That promise contains the others, unless two conflict (``_has_diverged``).
-    2. A new promise is compared with ``_common_prefixes[k]``, the common prefix of the logs of all leaders
-       elected in term ``_election_terms[k]`` or later.
+    1. A new leader's log is compared with ``_longest_required[k]``, the longest promise in the
+       terms up to ``_required_terms[k]``. That promise contains the others, unless two conflict
+       (``_has_diverged``).
+    2. A new promise is compared with ``_common_prefixes[k]``, the common prefix of the logs of all
+       leaders elected in term ``_election_terms[k]`` or later.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
     """

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from hearsay.checker.raft.findings import Invariant, Violations, Witness, describe_nodes
-from hearsay.checker.two_logs import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs
+from hearsay.checker.log_diff import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs
+from hearsay.checker.raft.violations import Invariant, Violations, Witness, describe_nodes
 from hearsay.histories.cluster.poll import LogEntry
 
 
 @dataclass(frozen=True, slots=True)
 class KnownEntry:
-    """What ``witness`` shows of the log entry at ``index``; ``None`` stands for what it does not."""
+    """What ``witness`` shows of the log entry at ``index``; unknown fields are ``None``."""
 
     index: int
     term: int | None
@@ -91,7 +91,8 @@ class Ledger:
             if other.contradicts(entry):
                 self._report_logs(
                     Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.witness, entry.witness)} had different entries of term {entry.term} at"
+                    f"{describe_nodes(other.witness, entry.witness)} had different"
+                    f" entries of term {entry.term} at"
                     f" index {entry.index}",
                     [other],
                     [entry],
@@ -102,7 +103,8 @@ class Ledger:
             if other_before.term != before.term:
                 self._report_logs(
                     Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.witness, entry.witness)} both had an {entry}, but the entry before it is"
+                    f"{describe_nodes(other.witness, entry.witness)} both had an {entry},"
+                    " but the entry before it is"
                     f" of term {other_before.term} in one log and of term {before.term} in the"
                     " other",
                     [other_before, other],
@@ -121,7 +123,8 @@ class Ledger:
         if other := _merge_or_conflict(self._committed, entry):
             self._report_logs(
                 Invariant.COMMITTED_AGREE,
-                f"{describe_nodes(other.witness, entry.witness)} committed {_describe_conflict(other, entry)}",
+                f"{describe_nodes(other.witness, entry.witness)} committed"
+                f" {_describe_conflict(other, entry)}",
                 [other],
                 [entry],
             )
@@ -141,7 +144,8 @@ class Ledger:
         if other := _merge_or_conflict(self._applied, entry):
             self._report_logs(
                 Invariant.STATE_MACHINE_SAFETY,
-                f"{describe_nodes(other.witness, witness)} applied {_describe_conflict(other, entry)}",
+                f"{describe_nodes(other.witness, witness)} applied"
+                f" {_describe_conflict(other, entry)}",
                 [other],
                 [entry],
             )
@@ -168,7 +172,8 @@ class Ledger:
         if known != digest:
             self.violations.report(
                 Invariant.DETERMINISM,
-                f"{describe_nodes(first, witness)} had different states after applying entry {index}",
+                f"{describe_nodes(first, witness)} had different"
+                f" states after applying entry {index}",
                 first,
                 witness,
             )
@@ -227,7 +232,8 @@ class Ledger:
         leader = f"{elected.node} was" if elected else "a node was"
         self.violations.report(
             Invariant.LEADER_COMPLETENESS,
-            f"{leader} leader of term {log.term} without {entry}, which {entry.witness.node} knew to"
+            f"{leader} leader of term {log.term} without {entry},"
+            f" which {entry.witness.node} knew to"
             " be committed in an earlier term",
             entry.witness,
             log.witness,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.checker.raft.findings import Invariant, TraceRef, Violations
 from hearsay.checker.raft.prefix import Prefix, has_prefix
+from hearsay.checker.raft.violations import Invariant, TraceRef, Violations
 from hearsay.histories.cluster.trace import MembershipChanged
 
 

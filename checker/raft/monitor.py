@@ -7,11 +7,11 @@ from typing import Final, assert_never
 
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.cluster import ClusterMonitor, TraceGaps
-from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, is_wiped
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.log_digest import OutOfRange
 from hearsay.checker.raft.prefix import Prefix
 from hearsay.checker.raft.replica import ReplicaMonitor
+from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, is_wiped
 from hearsay.checker.raft.votes import VoteMonitor
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import (
@@ -35,7 +35,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteSent,
 )
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 
 _BETWEEN_NODES: Final = (
     Invariant.ELECTED,
@@ -124,7 +124,8 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
         return violations.valid_verdict(
             Observations(used=self._event_count, what="node events"),
-            f"{format_count(self._event_count, 'node event')}; {format_count(len(self._nodes), 'node')},"
+            f"{format_count(self._event_count, 'node event')};"
+            f" {format_count(len(self._nodes), 'node')},"
             f" {format_count(cluster.committed.index, 'entry')} committed,"
             f" terms with a leader: {len(cluster.leaders):,}",
         )
@@ -171,7 +172,7 @@ class _NodeMonitor:
     def blocking_event(self) -> NodeEvent | None:
         """Return the ``SnapshotInstalled`` event that holds up this node's later events, if any.
 
-        The monitor cannot judge that event until another node's trace shows which log the snapshot
+        The monitor cannot check that event until another node's trace shows which log the snapshot
         covers.
         """
         return self._queue[0] if self._queue else None
@@ -182,7 +183,7 @@ class _NodeMonitor:
         return self._has_first_boot and self._replica.tracked and not self._queue
 
     def feed(self, event: NodeEvent) -> bool:
-        """Judge ``event`` and return true, or queue it and return false.
+        """Check ``event`` and return true, or queue it and return false.
 
         A snapshot that this node installs can only be checked once some node's trace has shown the
         log that it covers. Until then, the installation and all later events wait in the queue.
@@ -193,7 +194,7 @@ class _NodeMonitor:
         return False
 
     def resume(self) -> bool:
-        """Try again to judge the events that ``feed`` queued.  Return whether any was judged."""
+        """Try again to check the events that ``feed`` queued.  Return whether any was checked."""
         before = len(self._queue)
         while self._queue and self._try_check(self._queue[0]):
             self._queue.popleft()
@@ -225,10 +226,10 @@ class _NodeMonitor:
         return True
 
     def _on_event_while_down(self, ref: TraceRef) -> bool:
-        """Handle an event before the node's first boot or after a stop; return whether to judge it.
+        """Handle an event before the node's first boot or after a stop; return whether to check it.
 
-        An event before the first boot cannot be judged: the start of the trace is missing.  An
-        event after a stop is a violation in itself, but is still judged like any other.
+        An event before the first boot cannot be checked: the start of the trace is missing.  An
+        event after a stop is a violation in itself, but is still checked like any other.
         """
         if not self.boots:
             self._has_first_boot = False

@@ -19,11 +19,11 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.log_diff import diff_logs
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
 from hearsay.checker.raft.polled_statuses import leader_claims
 from hearsay.checker.raft.streaks import HOLD_NS, SHORT_HOLD_NS, Incarnation, PollWitness
-from hearsay.checker.two_logs import diff_logs
+from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster.poll import (
     LogEntry,
     LogPoll,
@@ -92,7 +92,7 @@ def record_logs(
 
 
 class _Read(NamedTuple):
-    """The poll at ``position`` in its life, the status before it, and how long the log had grown."""
+    """One poll of a log, with the status before it and how long the log had grown."""
 
     position: int
     poll: LogPoll

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import combinations, takewhile
 
-from hearsay.checker.raft.findings import Invariant, Violations
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.streaks import (
     HOLD_NS,
@@ -21,6 +20,7 @@ from hearsay.checker.raft.streaks import (
     Streak,
     progress_index,
 )
+from hearsay.checker.raft.violations import Invariant, Violations
 from hearsay.histories.cluster.poll import LEADER, Status
 
 
@@ -221,7 +221,7 @@ def _lasting_difference(
 
 @dataclass(frozen=True, slots=True)
 class _TermFloor:
-    """A ``term`` that a node must never fall behind, because it ``was_leader`` or committed in it."""
+    """A ``term`` that a node must never fall behind, because it led or committed in it."""
 
     term: int
     was_leader: bool
@@ -233,8 +233,8 @@ def check_terms(
 ) -> None:
     """Report if a node went back behind a term in which it had led or committed.
 
-    Any other term may have been in its memory only, or on trial (pre-vote).  ``data_loss_times`` has the
-    times at which its disk may have lost data, which releases it from its promises.
+    Any other term may have been in its memory only, or on trial (pre-vote).  ``data_loss_times``
+    has the times at which its disk may have lost data, which releases it from its promises.
     """
     floor: _TermFloor | None = None
     for incarnation in incarnations:

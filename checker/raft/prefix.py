@@ -6,9 +6,9 @@ whichever nodes they belong to and whenever they existed.
 
 from __future__ import annotations
 
-from hearsay.checker.raft.findings import TraceRef
+from hearsay.checker.log_diff import LabelledLog, LogDiff, diff_logs
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
-from hearsay.checker.two_logs import LabelledLog, LogDiff, diff_logs
+from hearsay.checker.raft.violations import TraceRef
 
 
 class Prefix:
@@ -120,7 +120,7 @@ def common_prefix(one: Prefix, other: Prefix) -> Prefix:
 def side_by_side(
     left: tuple[str, Prefix], right: tuple[str, Prefix], *extra_indexes: int
 ) -> LogDiff:
-    """Return excerpts of two labelled logs around their first difference, and at ``extra_indexes``."""
+    """Return excerpts of two logs around their first difference, and at ``extra_indexes``."""
 
     def by_index(label: str, log: Prefix) -> LabelledLog:
         return label, lambda index: prefix_at(log, index) if 0 < index <= log.index else None

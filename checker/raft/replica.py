@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import deque
 
 from hearsay.checker.raft.cluster import ClusterMonitor
-from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, Witness, is_wiped
 from hearsay.checker.raft.ledger import KnownEntry
 from hearsay.checker.raft.membership import NodeMembership
 from hearsay.checker.raft.prefix import Prefix, common_prefix, has_prefix, prefix_at, side_by_side
+from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, Witness, is_wiped
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -27,8 +27,9 @@ from hearsay.histories.cluster.trace import (
 class ReplicaMonitor:
     """The log of one node, checked event by event.
 
-    Only the order of the node's own events is used; ``ClusterMonitor`` does the checks between nodes.
-    ``tracked`` is true while the checker knows the node's log; after some violations it does not.
+    Only the order of the node's own events is used; ``ClusterMonitor`` does the checks between
+    nodes. ``tracked`` is true while the checker knows the node's log; after some violations it does
+    not.
 
     ``_written`` holds the node's last durable log, followed by every log that it has had in memory
     since. After a crash the node may restart with any of them, because a write can reach the disk
@@ -348,7 +349,8 @@ class ReplicaMonitor:
             )
         if event.last_index < durable.index:
             return (
-                f"{self._node} restarted with a log that ends {actual}, although {expected} had been on"
+                f"{self._node} restarted with a log that ends {actual},"
+                f" although {expected} had been on"
                 " its disk"
             )
         return (
@@ -507,7 +509,9 @@ class ReplicaMonitor:
         *witnesses: Witness | None,
         after: Prefix | None = None,
     ) -> None:
-        """Report a violation and blame the last event in ``witnesses``; the others are only context.
+        """Report a violation and blame the last event in ``witnesses``.
+
+        The others are only context.
 
         ``after`` is the log that the node is left with, if the violation is a loss of entries.
         """

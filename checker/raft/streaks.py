@@ -20,7 +20,7 @@ from hearsay.histories.op import FOREVER
 SHORT_HOLD_NS: Final = 2 * SECOND // 10
 HOLD_NS: Final = 4 * SECOND // 10
 LONG_HOLD_NS: Final = 3 * SECOND
-"""The times for which an answer must hold; no field lags for ``LONG_HOLD_NS`` unless its node stalls."""
+"""How long an answer must hold; no field lags for ``LONG_HOLD_NS`` unless its node stalls."""
 
 STALL_MAX_NS: Final = 5 * SECOND
 """Without a fault, no node that goes on answering is stalled for this long."""
@@ -47,9 +47,9 @@ class PollWitness:
 class Incarnation:
     """The ``polls`` of one life of a node, in order.
 
-    ``observed_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.  The
-    time between two polls counts only up to ``SHORT_HOLD_NS``, because the node may have been paused;
-    that of an answer counts only as far as it is usual.
+    ``observed_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.
+    The time between two polls counts only up to ``SHORT_HOLD_NS``, because the node may have been
+    paused; that of an answer counts only as far as it is usual.
     ``healed_ns`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
     ``faults`` has the times during which each fault of the run was active.
     """
@@ -91,7 +91,8 @@ class Incarnation:
 class Streak:
     """Successive ``polls`` of one life of a node that agree in some respect.
 
-    ``is_settled`` is true if they went on until the end of the run, and for long after its last fault.
+    ``is_settled`` is true if they went on until the end of the run, and for long after its last
+    fault.
     """
 
     polls: Sequence[StatusPoll]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.raft.findings import Invariant, TraceRef, Violations, is_wiped
+from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, is_wiped
 from hearsay.histories.cluster.trace import (
     Booted,
     Persisted,

@@ -12,10 +12,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.consistency_models import RULES_OUT, implied_by, weakest_of
-from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
-from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
-from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.kernels import (
+from hearsay.checker.transactions.common_jit import (
     ABORTED,
     FUTURE,
     GARBAGE,
@@ -28,10 +25,13 @@ from hearsay.checker.transactions.kernels import (
     RW,
     WR,
 )
-from hearsay.checker.transactions.words import TxnDescriber
+from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
+from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
+from hearsay.checker.transactions.describer import TxnDescriber
+from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.verdict import Anomaly, Dependency
+from hearsay.histories.formatting import join_names
 from hearsay.histories.notation import describe_key
-from hearsay.histories.quantities import join_names
 from hearsay.histories.txn_columns import FAILED, READ, TxnColumns
 
 _ADYA: Final = "Adya 1999"
@@ -339,7 +339,9 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
         yield Finding(
             kind="cyclic-versions",
             txns=(),
-            description=f"the values of {describer.key(key)} fit no order: one would precede itself",
+            description=(
+                f"the values of {describer.key(key)} fit no order: one would precede itself"
+            ),
         )
 
 
@@ -409,7 +411,8 @@ class _ReadFindings:
             m,
             "G1a",
             (self._row(m), row),
-            f"{self._describe_read(m, version)}, but T2, which wrote {self._describer.value(version)}, "
+            f"{self._describe_read(m, version)}, but T2,"
+            f" which wrote {self._describer.value(version)}, "
             f"had failed",
             version,
         )
@@ -449,7 +452,8 @@ class _ReadFindings:
             m,
             "future-read",
             (self._row(m),),
-            f"{self._describe_read(m, version)} before it wrote {self._describer.value(version)} itself",
+            f"{self._describe_read(m, version)} before it wrote"
+            f" {self._describer.value(version)} itself",
         )
 
     def explain_incompatible(self, m: int) -> Finding:
@@ -462,7 +466,8 @@ class _ReadFindings:
             m,
             "incompatible-order",
             (self._row(m), self._row(other)),
-            f"{self._describe_read(m, one)}, but T2 read {self._describer.describe_read(other, two)}:"
+            f"{self._describe_read(m, one)},"
+            f" but T2 read {self._describer.describe_read(other, two)}:"
             " the two lists "
             f"first differ at position {position}, with {self._describer.value(one)} and"
             f" {self._describer.value(two)}",
@@ -516,7 +521,8 @@ class _ReadFindings:
                 m,
                 "duplicate-elements",
                 (self._row(m),),
-                f"{self._describe_read(m)}, which has {self._describer.value(version)} twice, although it "
+                f"{self._describe_read(m)}, which has {self._describer.value(version)} twice,"
+                " although it "
                 "was written only once",
                 version,
             )
@@ -533,8 +539,10 @@ def _dirty_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Find
         yield Finding(
             kind="dirty-update",
             txns=rows,
-            description=f"T1 failed, but others built upon the {describer.value(version)} that it had "
-            f"appended to {describer.key(int(key))}: T2 read {describer.describe_read(read, version)}",
+            description=f"T1 failed, but others built upon the "
+            f"{describer.value(version)} that it had "
+            f"appended to {describer.key(int(key))}:"
+            f" T2 read {describer.describe_read(read, version)}",
             details=tuple(describer.legend(rows, {int(key)})),
         )
 
@@ -557,7 +565,8 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
         yield Finding(
             kind="lost-update",
             txns=rows,
-            description=f"T1 and T2 both read {name} -> {read}, then T1 {wrote[0]} and T2 {wrote[1]}: "
+            description=f"T1 and T2 both read {name} -> {read},"
+            f" then T1 {wrote[0]} and T2 {wrote[1]}: "
             f"one of them changed {name} without having seen what the other wrote{more}",
             details=tuple(describer.legend(rows, {key})),
             headline=f"Lost update on {name}: {processes[0]} {wrote[0]} and "

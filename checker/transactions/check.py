@@ -23,6 +23,7 @@ from hearsay.checker.consistency_models import (
     strongest_without,
     weakest_of,
 )
+from hearsay.checker.transactions.ambiguous_reads import Decisions, ambiguity_of
 from hearsay.checker.transactions.anomalies import (
     Finding,
     cycle_finding,
@@ -30,35 +31,34 @@ from hearsay.checker.transactions.anomalies import (
     find_vanishing_txns,
     non_cycle_findings,
 )
+from hearsay.checker.transactions.common_jit import GARBAGE
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask
 from hearsay.checker.transactions.cycles.simplification import simplify_cycles
+from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, distinct, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.inference.registers import infer_from_registers
-from hearsay.checker.transactions.kernels import GARBAGE
 from hearsay.checker.transactions.options import (
     DEFAULT_MODELS,
     WORKLOADS,
     HistoryKind,
     KeyAssumptions,
 )
+from hearsay.checker.transactions.polygraph.counterexample import explain_no_order
 from hearsay.checker.transactions.polygraph.decide import (
     ANOMALIES,
     EQUIVALENT_MODEL,
     ORDER_SPECS,
     OrderSolver,
 )
-from hearsay.checker.transactions.polygraph.missing import explain_no_order
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
 from hearsay.checker.transactions.sessions import session_violations
-from hearsay.checker.transactions.words import TxnDescriber
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import EMPTY_VALUES
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
-from hearsay.histories.quantities import format_count
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _ALL_MODELS_TXNS_MAX: Final = 5_000
@@ -72,7 +72,7 @@ _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
 """The upper limit on attempts to guess which write each read saw, if values were written twice.
 
-Each attempt judges the whole history, so long histories get fewer attempts: ``_STEPS_MAX`` divided
+Each attempt checks the whole history, so long histories get fewer attempts: ``_STEPS_MAX`` divided
 by the number of micro-operations, kept between ``_TRIES_MIN`` and ``_TRIES_MAX``.
 """
 
@@ -236,7 +236,7 @@ def _analyze_once(
     *,
     explain: bool = True,
 ) -> TransactionResult:
-    """Judge a history without guessing which of several equal writes a read saw (see ``analyze``).
+    """Check a history without guessing which of several equal writes a read saw (see ``analyze``).
 
     If ``explain`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """
@@ -447,7 +447,10 @@ def _describe_ambiguity(inferred: Inferred, describer: TxnDescriber) -> str:
     version = int(repeated[0])
     key = describer.key(int(inferred.columns.version_key[version]))
     if version in inferred.columns.reset:
-        return f"{describer.value(version)} was written to {key}, which looks the same as no write at all"
+        return (
+            f"{describer.value(version)} was written to {key},"
+            " which looks the same as no write at all"
+        )
     return (
         f"{describer.value(version)} was written to {key} more than once, so reads do not reveal "
         f"which write they saw"

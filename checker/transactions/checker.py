@@ -1,6 +1,6 @@
 """Define the transaction checker, for use by workloads and commands.
 
-The implementation is in ``check`` and is imported only when a history is judged: it takes long to
+The implementation is in ``check`` and is imported only when a history is checked: it takes long to
 load, and most histories hold no transactions.
 """
 
@@ -13,7 +13,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
 from hearsay.checker.verdict import Verdict
-from hearsay.histories.ending import final_reads_by_key
+from hearsay.histories.final_reads import final_reads_by_key
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ class HistoryKind:
 
     Attributes:
         lists: True if reads return lists, and each write appends one element.
-        has_all_writes: True if every write is in the history. If not, a value that nobody wrote is not an
-            anomaly, since it may come from elsewhere.
+        has_all_writes: True if every write is in the history. If not, a value that nobody wrote is
+            not an anomaly, since it may come from elsewhere.
     """
 
     lists: bool

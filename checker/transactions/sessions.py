@@ -16,8 +16,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from hearsay.checker.transactions.anomalies import Finding
+from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.words import TxnDescriber
 from hearsay.histories.txn_columns import OK
 
 _NO_TXN = -1

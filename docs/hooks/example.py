@@ -13,9 +13,9 @@ from typing import Any
 
 from mkdocs.structure.files import File
 
+from hearsay.analysis.stored_run import analyze
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
-from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import write_run
@@ -44,8 +44,8 @@ RUN = Task(
 
 def example_report() -> str:
     """Simulate a cluster with a planted bug, and return its report."""
-    plan = sample_plan(RUN.seed, RUN.given)
-    record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.world)
+    plan = sample_plan(RUN.seed, RUN.given_options)
+    record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.simulation)
     with TemporaryDirectory() as folder:
         store = RunStore(Path(folder))
         run = write_run(store, record, simulate(plan))

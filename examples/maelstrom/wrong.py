@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Nodes with one mistake each. The argument names the class: ``wrong.py NeverRetries``."""
+"""Nodes with one error each. The argument names the class: ``wrong.py NeverRetries``."""
 
 import sys
 

@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Any, Final, TypeVar
 
 from hearsay.base.errors import BadOption
-from hearsay.base.mistakes import UserException, call_with_timeout
+from hearsay.base.user_errors import UserException, call_with_timeout
 
 Kind = TypeVar("Kind")
 

@@ -78,7 +78,7 @@ def clear_directory(directory: Path, keep: Collection[Path] = ()) -> None:
 
 
 def remove_tree(directory: Path) -> None:
-    """Delete as much as ``clear_directory`` does, and then ``directory`` itself if nothing is left."""
+    """Delete as much as ``clear_directory`` does, and then ``directory`` if nothing is left."""
     clear_directory(directory)
     with suppress(OSError):
         directory.rmdir()

@@ -27,7 +27,10 @@ def monotonic_ns() -> int:
 
 
 def clock_offset_ns(clock_id: int) -> int:
-    """Return how far the kernel's clock no. ``clock_id`` is ahead of the monotonic one; 0 if none."""
+    """Return how far the JIT function's clock no.
+
+    ``clock_id`` is ahead of the monotonic one; 0 if none.
+    """
     try:
         # A delay between the two readings makes the difference smaller.
         return max(time.clock_gettime_ns(clock_id) - time.monotonic_ns() for _ in range(5))
@@ -108,6 +111,6 @@ def loop_deadline(seconds: float) -> Callable[[], bool]:
 
 async def pause(seconds: float) -> None:
     """Sleep for ``seconds`` while other tasks run, for example between two polls."""
-    import asyncio  # noqa: PLC0415  It takes long to load, and judging does not need it.
+    import asyncio  # noqa: PLC0415  It takes long to load, and checking does not need it.
 
     await asyncio.sleep(seconds)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from hearsay.analysis.requested_checkers import InapplicableGuarantee
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.campaign.sampling import (
     AT_EVENTS,
@@ -31,7 +32,6 @@ from hearsay.campaign.sampling import (
 )
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics import AVAILABILITY
-from hearsay.judging.asked import InapplicableGuarantee
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.disk import CrashTorn

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from hearsay.base.mistakes import UserException, call_with_timeout
+from hearsay.base.user_errors import UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
 from hearsay.report.wording import shorten
 from hearsay.runs.parsing import parse_system_settings

@@ -11,7 +11,7 @@ from hearsay.campaign.records import (
     TaskResult,
 )
 from hearsay.campaign.sampling import FAULTS, NO_FAULTS, WORKLOAD, Choices, pairs_in
-from hearsay.campaign.starts import StartupTracker
+from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.task import Task
 from hearsay.checker.outages import Impact
 from hearsay.nemesis.kinds import is_default_variant, without_variant
@@ -26,7 +26,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
 
     Attributes:
         fixed: The options that the user has set for all of them, in words.
-        reached: The values of runs that were judged valid or invalid; of faults, only those that
+        reached: The values of runs that were checked valid or invalid; of faults, only those that
             took effect, and that caused a failover if they hit the leader.
         not_reached: The other values that could have been chosen.
         left_out: What is never tried, by the reason for that.

@@ -24,10 +24,10 @@ from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
 from hearsay.base.errors import EnvironmentFailure
+from hearsay.campaign.job_runner import failure_record, require_store, run_job
 from hearsay.campaign.jobs import CanaryJob, Job, WorkerSettings
 from hearsay.campaign.records import Record
-from hearsay.campaign.work import failure_record, require_store, run_job
-from hearsay.system_under_test.processes.own import die_with_parent
+from hearsay.system_under_test.processes.parent import die_with_parent
 
 CONNECT_TIMEOUT_S: Final = 20
 _POLL_INTERVAL_S: Final = 0.25

@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.campaign.known import KnownFailure
+from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.task import Task
 
 
@@ -51,7 +51,7 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
 
 
 class RunJob(Struct, frozen=True, kw_only=True, tag=True):
-    """A job for a campaign worker: make and judge the run that ``task`` describes.
+    """A job for a campaign worker: make and check the run that ``task`` describes.
 
     ``seconds_left`` is the time that the campaign has left, or ``None`` if it has no limit.
     """
@@ -70,8 +70,9 @@ class RerunJob(Struct, frozen=True, kw_only=True, tag=True):
 class ShrinkJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: shrink a failed run, keeping its ``signature``.
 
-    ``run`` is the name of the failed run in the store.  ``seconds_left`` is the time that the campaign
-    has left, or ``None`` if it has no limit.  ``jobs`` is the number of live trials at a time.
+    ``run`` is the name of the failed run in the store.  ``seconds_left`` is the time that the
+    campaign has left, or ``None`` if it has no limit.  ``jobs`` is the number of live trials at a
+    time.
     """
 
     task: Task

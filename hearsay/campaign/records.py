@@ -25,7 +25,7 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.campaign.code_under_test import CodeUnderTest
-from hearsay.campaign.known import KnownFailure
+from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
@@ -56,14 +56,14 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
             "environment" if it could not be run.
         sentence: The verdict as a sentence.
         description: The same without the word for the verdict; empty if it could not be run.
-        cause: Why the run could not be made or judged, if so: an error, or "time limit".
+        cause: Why the run could not be made or checked, if so: an error, or "time limit".
         found: The signatures that are not known, in order of appearance.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         impact: What the faults of a live run did.
-        is_bad_input: True if it could not be run for a mistake in the user's code or options.
+        is_bad_input: True if it could not be run for an error in the user's code or options.
         logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.
         at: The age of the campaign in seconds when this result came.
         checked: The checkers that came to a verdict on the system.

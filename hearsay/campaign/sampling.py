@@ -87,7 +87,8 @@ class _FaultMix:
     Attributes:
         weight: Its share of the runs.
         kinds: Those of them that the system supports are injected.
-        custom_count, extra: The number of its own kinds, and of any kinds, that are added: the least tried.
+        custom_count, extra: The number of its own kinds, and of any kinds, that are added: the
+            least tried.
         is_single: True if it has nothing but the least tried variant.  One fault then hits the
             same node again and again.
         always: Values that all its runs have; the other values of these options vary.

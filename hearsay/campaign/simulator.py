@@ -14,7 +14,7 @@ from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 if TYPE_CHECKING:
     from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
     from hearsay.campaign.task import Task
-    from hearsay.library.judged_run import RunResult
+    from hearsay.library.run_result import RunResult
 
 
 class ShrunkRun(NamedTuple):
@@ -45,7 +45,7 @@ class Simulator(Protocol):
         keep_valid: bool = False,
         campaign: str = "",
     ) -> RunResult:
-        """Simulate a run, judge it and store it; a valid run only if ``keep_valid``."""
+        """Simulate a run, check it and store it; a valid run only if ``keep_valid``."""
 
     def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
         """Shrink a failed run, live or simulated, and store the result; or say why not."""

@@ -18,7 +18,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.seeds import derive_rng
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.known import KnownFailure, read_known_failures
+from hearsay.campaign.known_failures import KnownFailure, read_known_failures
 from hearsay.campaign.sampling import Choices, pairs_in, sample, startup_probes, to_raw_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
@@ -119,8 +119,9 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple[Spec, str]:
     """Read and validate a campaign file; return its ``Spec``, and a text that identifies it.
 
-    Paths in the file are relative to it; those in the result, to the current directory.  ``raw_options``
-    has options of ``hearsay run`` that all runs get that can have them, whatever the file says.
+    Paths in the file are relative to it; those in the result, to the current directory.
+    ``raw_options`` has options of ``hearsay run`` that all runs get that can have them, whatever
+    the file says.
 
     Raises:
         BadInput: The file or an option is wrong; the message names its line and field, or its flag.
@@ -138,7 +139,7 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     for field, problem in _spec_errors(spec):
         raise file.error_at(field, problem)
     has_live = any(matrix.world == "live" for matrix in spec.matrix)
-    # Simulated runs lack some options.  Those are a mistake only if no run would have them.
+    # Simulated runs lack some options.  Those are an error only if no run would have them.
     shared = {
         name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name, it))
     }
@@ -250,8 +251,8 @@ def tasks_of(
     out of time has tried as many combinations as possible.
 
     Args:
-        first_fresh_seed: The first seed for a matrix that asks for fresh seeds, which differ from one
-            campaign to the next.
+        first_fresh_seed: The first seed for a matrix that asks for fresh seeds, which differ from
+            one campaign to the next.
         choices: The result of ``choices_of``.
     """
     timeline: list[tuple[float, int, Task]] = []
@@ -308,7 +309,7 @@ def _is_live_only(name: str, value: Any) -> bool:
     """Return whether only live runs can have this value of an option of the command line."""
     if name == "bug":
         return value in (bugs := bugs_of(BUILT_IN)) and bugs[value].only_live
-    # Another system stays a mistake: simulated runs would test the wrong one.
+    # Another system stays an error: simulated runs would test the wrong one.
     return name != "system" and any(it.only_live for it in OPTIONS.values() if name in it.spellings)
 
 

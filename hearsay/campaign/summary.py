@@ -17,7 +17,7 @@ from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import read_json
 from hearsay.campaign.coverage import Coverage, coverage_of, impact_summary
 from hearsay.campaign.groups import Group
-from hearsay.campaign.known import format_known_entries
+from hearsay.campaign.known_failures import format_known_entries
 from hearsay.campaign.records import (
     EXIT_CODES,
     KNOWN,
@@ -34,7 +34,7 @@ from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.failover import FailoverAttempt, explain_missing_failover
 from hearsay.checker.outages import Impact
 from hearsay.checker.verdict import Inconclusive
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import CAMPAIGNS
 
@@ -82,7 +82,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
         shape: The kinds of faults that are enough to reproduce the failure, in order of time;
             ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
-        first_seen: The age of the campaign in seconds when the first of them was judged.
+        first_seen: The age of the campaign in seconds when the first of them was checked.
         failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.

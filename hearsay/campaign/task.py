@@ -34,7 +34,8 @@ class Task(Struct, frozen=True, kw_only=True):
     Attributes:
         number: Its place in the campaign, which identifies its result.
         given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
-        choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave them.
+        choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
+            them.
         sampled: The values that were chosen.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.

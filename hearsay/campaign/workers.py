@@ -8,16 +8,16 @@ from typing import Final
 
 from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
+from hearsay.campaign.job_runner import failure_record, run_job
 from hearsay.campaign.jobs import Job, WorkerSettings
 from hearsay.campaign.records import (
     Record,
 )
-from hearsay.campaign.work import failure_record, run_job
-from hearsay.runs.workers import Pool
+from hearsay.runs.pool import Pool
 
 _LOAD_WINDOW_S: Final = 3.0
 _IDLE_SHARE_MIN: Final = 0.35
-"""Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S`` seconds."""
+"""Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S``."""
 
 
 class LocalWorkers(Pool[Job, Record]):

@@ -96,6 +96,6 @@ OPTION_COMPLETERS: Final[Mapping[str, Callable[..., Completions]]] = {
     "system": complete_system,
     "network": completer_for("system_under_test.definition:NETWORKS"),
     "reads": completer_for("runs.parsing:READ_MODES"),
-    "consistency-model": completer_for("judging.check_spec:CONSISTENCY_MODELS"),
+    "consistency-model": completer_for("analysis.check_spec:CONSISTENCY_MODELS"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

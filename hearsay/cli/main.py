@@ -16,7 +16,7 @@ from typing import Annotated, Final, NoReturn
 import typer
 
 from hearsay.base.garbage_collection import relax_gc
-from hearsay.base.kernel_cache import pre_compile_hooks, use_jit_cache
+from hearsay.base.jit_cache import pre_compile_hooks, use_jit_cache
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.init_ci import commands as beginning
 from hearsay.cli.inspecting import commands as looking
@@ -104,7 +104,7 @@ def main(commands: typer.Typer = app) -> None:
             show(usage := io.StringIO())
             _print_errors(*usage.getvalue().splitlines(), *translate_maelstrom_args(sys.argv[1:]))
             _exit(EXIT_USAGE)
-        from hearsay.cli.failures import explain_failure
+        from hearsay.cli.errors import explain_failure
 
         line, code = explain_failure(error)
         _print_errors(f"hearsay: {line}")

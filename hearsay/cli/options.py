@@ -118,7 +118,7 @@ TimeUnitOption = Annotated[
     str | None,
     typer.Option(
         help="Unit of the times in the file: s, ms, us or ns; guessed by default.",
-        autocompletion=completer_for("histories.quantities:UNITS"),
+        autocompletion=completer_for("histories.time_units:TIME_UNITS"),
         metavar="UNIT",
         rich_help_panel=READING,
     ),

@@ -11,7 +11,7 @@ from msgspec import UNSET, structs
 
 from hearsay.base.names import Nanos
 from hearsay.driver.effects import ExpediteUndo, Inject, Undo
-from hearsay.driver.fault_times import FaultQueue, FaultTime
+from hearsay.driver.fault_queue import FaultQueue, FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
 from hearsay.driver.pacing import FailoverTracker, Pacer
@@ -46,7 +46,7 @@ class FaultScheduler:
         self._faults = faults
         self._outbox = outbox
         self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
-        """The step of the nemesis that is under way; ``ExpediteUndo`` stands for a hurried ``Undo``."""
+        """The step of the nemesis that is under way; ``ExpediteUndo`` is an expedited ``Undo``."""
         self._pending_undo_at = Nanos(0)
         """The time at which the fault of the latest ``Inject`` is to be undone."""
         self._undo_due: list[tuple[Nanos, int]] = []

@@ -54,7 +54,8 @@ def _cycle_lines(number: int, anomaly: Anomaly, history: History) -> Iterator[st
         label = _quoted(f"{edge.kind} {edge.key}".strip())
         style = f"color={_quoted(_COLOURS[edge.kind])}" if edge.kind in _COLOURS else "style=dashed"
         yield (
-            f"a{number}_{edge.earlier}:s{box.out_line} -> a{number}_{edge.later}:s{following.in_line}"
+            f"a{number}_{edge.earlier}:s{box.out_line} ->"
+            f" a{number}_{edge.later}:s{following.in_line}"
             f" [label={label}, {style}, tooltip={_quoted(edge.why)}];"
         )
 

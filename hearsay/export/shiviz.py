@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
+from hearsay.analysis.messages import Arrow
 from hearsay.histories.cluster.trace import (
     Booted,
     NodeEvent,
@@ -21,14 +22,16 @@ from hearsay.histories.cluster.trace import (
     Stopped,
 )
 from hearsay.histories.cluster.trace_text import describe_event
-from hearsay.histories.quantities import natural_key
-from hearsay.judging.messages import Arrow
+from hearsay.histories.formatting import natural_key
 from hearsay.report.wording import printable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _ShivizEvent:
-    """One ShiViz event; ``message_index`` is its message's index in the list of all messages, if any."""
+    """One ShiViz event.
+
+    ``message_index`` is its message's index in the list of all messages, if any.
+    """
 
     at_ns: int
     order: int

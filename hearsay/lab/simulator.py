@@ -26,8 +26,8 @@ from hearsay.lab.shrinking.regression import (
 )
 from hearsay.lab.simulated.run import Plan, can_simulate, mutant_of, simulate
 from hearsay.lab.simulated.store import analyze_simulated
-from hearsay.library.judged_run import RunResult
 from hearsay.library.progress import CHECK_SECONDS
+from hearsay.library.run_result import RunResult
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import UserObjects
@@ -86,7 +86,7 @@ class RaftSimulator(Simulator):
 
 
 def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> RunResult:
-    """Simulate and judge one run outside a campaign; store it unless it is valid."""
+    """Simulate and check one run outside a campaign; store it unless it is valid."""
     task = Task(number=0, live=False, seed=seed, given_options=dict(given))
     simulated = simulate(sample_plan(seed, given, objects=objects))
     return analyze_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)

@@ -1,10 +1,11 @@
-"""Judge a directory of traces that belongs to no run."""
+"""Check a directory of traces that belongs to no run."""
 
 from __future__ import annotations
 
 from functools import partial
 from pathlib import Path
 
+from hearsay.analysis.traces import NO_INVARIANT_WARNING, read_trace_files
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.invariants import check_invariants, check_traces
@@ -12,12 +13,11 @@ from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_trace
-from hearsay.judging.traces import NO_INVARIANT_WARNING, read_trace_files
-from hearsay.library.judgement import Result
+from hearsay.library.result import Result
 
 
 def check_trace_directory(directory: Path, budget: Budget, *, are_complete: bool) -> Result:
-    """Judge the traces of the nodes in ``directory``.  Raises HistoryError."""
+    """Check the traces of the nodes in ``directory``.  Raises HistoryError."""
     files = find_traces(directory)
     traces = read_trace_files(files)
     verdict: Verdict | None

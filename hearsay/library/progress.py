@@ -19,7 +19,7 @@ class CheckProgress:
         """Note that ``size`` more bytes of the file were read."""
 
     def on_check(self, operations: int) -> None:
-        """Note that the whole history was read and that its operations are being judged."""
+        """Note that the whole history was read and that its operations are being checked."""
 
     def on_explain(self) -> None:
         """Note that the history is invalid, and that small evidence is being searched for."""

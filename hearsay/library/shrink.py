@@ -23,11 +23,11 @@ from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.histories.errors import HistoryError
+from hearsay.histories.formatting import format_count
 from hearsay.histories.journal import read_journal
-from hearsay.histories.quantities import format_count
-from hearsay.library.judged_run import RunResult, analyze_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run import RunWatcher, make_run
+from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.live.run import EarlyEnd
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.errors import MalformedSchedule
@@ -36,9 +36,9 @@ from hearsay.nemesis.schedule import check_against_cluster
 from hearsay.planning.faults import node_names, read_run_schedule
 from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.pool import Pool, WorkerDied
 from hearsay.runs.project import repository_root
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.workers import Pool, WorkerDied
 from hearsay.shrinking.candidate import Candidate, ViolationTiming
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
@@ -64,7 +64,8 @@ class ShrinkResult:
         anomaly: The signature that is kept.
         best: The smallest candidate that fails; ``None`` if no trial has failed.
         run: A stored run of ``best`` that failed, with ``schedule.toml`` and ``test_shrunk.py``.
-        best_counts: The trials of ``best``: fresh ones if ``is_measured``, else those of the search.
+        best_counts: The trials of ``best``: fresh ones if ``is_measured``, else those of the
+            search.
         total: All trials.
         is_deterministic: True if the runs are deterministic, so that ``run`` fails in every replay.
         errors: For each trial without a verdict, the reason.
@@ -344,7 +345,8 @@ def _outcome_of(result: RunResult, anomaly: str) -> _TrialOutcome:
         return _TrialOutcome()
     assert result.directory is not None
     if not result.options.inspector:
-        result.directory.delete_node_data()  # A database may write hundreds of megabytes in each trial.
+        # A database may write hundreds of megabytes in each trial.
+        result.directory.delete_node_data()
     return _TrialOutcome(symptom=symptom, run=result.directory)
 
 

@@ -1,6 +1,6 @@
 """Make an ordinary live run inside a machine, so that it can be replayed exactly.
 
-The run is judged outside: the budgets of checkers are deadlines, and inside they would never end.
+The run is checked outside: the budgets of checkers are deadlines, and inside they would never end.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from hearsay.live.executor import Watcher
 from hearsay.live.guest import GuestRequest, describe_attributes, guest_main
 from hearsay.live.isolated import dispatch_update
 from hearsay.live.run import Incomplete
-from hearsay.machine.first_process import START_NS
+from hearsay.machine.guest_init import START_NS
 from hearsay.machine.kernel import find_kernel
 from hearsay.machine.machine import HostContext, MachineJob, run_in_guest
 from hearsay.machine.settings import MachineSettings, machine_settings

@@ -29,7 +29,7 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.nemesis_steps import NemesisRunner
+from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Ok, Outcome, Txn
 from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
 from hearsay.histories.journal import JournalWriter
@@ -37,7 +37,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.live.run_loop import stalled_ns
 from hearsay.live.system import DEGRADED_RECOVERY_TIMEOUT_S, LiveSystem
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.supervisor.call import SIDE_EFFECT_WINDOW_NS
+from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS
 from hearsay.nemesis.trigger import TriggerEvent
 from hearsay.system_under_test.user_code.client import OperationClient
 

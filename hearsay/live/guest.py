@@ -22,7 +22,7 @@ from hearsay.live.isolated import ForwardingWatcher, run_isolated
 from hearsay.live.run import Incomplete, run_live
 from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
-from hearsay.machine.first_process import GUEST_DIR, START_NS, send_to_host
+from hearsay.machine.guest_init import GUEST_DIR, START_NS, send_to_host
 from hearsay.machine.machine import await_start
 from hearsay.nemesis import schedule as schedules
 from hearsay.planning.resolve import RunSpec, require_environment, resolve

@@ -36,7 +36,10 @@ class InotifyWatcher:
     """
 
     def __init__(self, root: Path, on_change: Callable[[Path], None], *, recursive: bool) -> None:
-        """Watch the directories in ``root``; if ``recursive``, also all that are or appear below."""
+        """Watch the directories in ``root``.
+
+        If ``recursive``, also all that are or appear below.
+        """
         self._on_change = on_change
         self._recursive = recursive
         self._directories: dict[int, Path] = {}

@@ -7,13 +7,13 @@ from functools import partial
 from typing import Any
 
 from hearsay.base.errors import BadOption
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import Nanos
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
-from hearsay.checker.models.shortcuts import with_watchdog
+from hearsay.checker.models.preparation import with_watchdog
 from hearsay.checker.verdict import Anomaly
 from hearsay.driver.driver import Phase
 from hearsay.histories.cluster.event import Completed, Event, Invoked
@@ -42,7 +42,7 @@ class StopOnViolation:
     """A watcher that stops the run when a monitor finds a violation.
 
     Attributes:
-        user_error: The mistake in a user's model that stopped the run, if one did.
+        user_error: The error in a user's model that stopped the run, if one did.
     """
 
     def __init__(

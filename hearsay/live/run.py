@@ -17,9 +17,9 @@ from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.mistakes import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive_rng
+from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.wall_clock import RunClock, pause
 from hearsay.driver.driver import Driver
 from hearsay.histories.cluster.event import Note
@@ -94,7 +94,7 @@ async def run_live(
     Raises:
         BadInput: The workload does not support ``stop_on_violation``, or the system sends what
             proxies cannot carry.
-        UserCodeFailed: The user's code is wrong, and there are no answers to judge.
+        UserCodeFailed: The user's code is wrong, and there are no answers to check.
         EnvironmentFailure: A process or port was not available, the system did not settle before
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
@@ -252,7 +252,7 @@ async def _run_interruptibly(live: LiveRun) -> str | None:
     """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
 
     Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
-    the run cannot be judged if that is interrupted.
+    the run cannot be checked if that is interrupted.
     """
     if threading.current_thread() is not threading.main_thread():
         return await live.run()  # Only the main thread can handle signals.

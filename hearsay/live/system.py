@@ -13,15 +13,16 @@ from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
 from hearsay.base.errors import BadInput
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
-from hearsay.live.events import TriggerEventWatcher
+from hearsay.live.trigger_events import TriggerEventWatcher
 from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.links.links import Links
@@ -29,7 +30,6 @@ from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
 from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.nemesis.operator import Operator
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
@@ -240,8 +240,8 @@ class LiveSystem:
     def client(self, process: ProcessId, node_index: int) -> OperationClient:
         """Return a client that reaches the nodes through the network.
 
-        By default it sends all calls to node number ``node_index``. With ``clients=roaming`` it asks
-        all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
+        By default it sends all calls to node number ``node_index``. With ``clients=roaming`` it
+        asks all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
         nodes = self._views.of_client(process, self.nodes.all)
         serves = nodes.__contains__ if self.guarded.system.clients.smart else self.nodes.is_serving

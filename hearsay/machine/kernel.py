@@ -23,8 +23,8 @@ import msgspec
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import cpu_count, user_cache_dir
-from hearsay.histories.quantities import join_names
-from hearsay.system_under_test.processes.own import die_with_parent
+from hearsay.histories.formatting import join_names
+from hearsay.system_under_test.processes.parent import die_with_parent
 
 PATCH_DIR: Final = Path(__file__).with_name("linux")
 

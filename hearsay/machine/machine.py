@@ -34,8 +34,8 @@ from hearsay.base.files import digest_of, wrap_os_errors
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import FOREVER
-from hearsay.machine import first_process
-from hearsay.machine.first_process import (
+from hearsay.machine import guest_init
+from hearsay.machine.guest_init import (
     EVENTS_FILE,
     GUEST_DIR,
     INTERRUPT_FILE,
@@ -54,7 +54,7 @@ from hearsay.system_under_test.hosts.isolation import (
     picklable_error,
 )
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.own import die_with_parent
+from hearsay.system_under_test.processes.parent import die_with_parent
 
 INHERITED_ENV: Final = ("PATH", "HOME", "LANG", "JAVA_HOME", "PYTHONPATH", "LD_LIBRARY_PATH")
 """Of the environment variables, only these get into the machine."""
@@ -89,7 +89,8 @@ class MachineJob(Struct, frozen=True, kw_only=True):
     """A call to make in a machine.  Times count from ``START_NS``.
 
     Attributes:
-        function: Its name, as "module:name".  It gets ``argument``, and may ``send_to_host`` what happens.
+        function: Its name, as "module:name".  It gets ``argument``, and may ``send_to_host`` what
+            happens.
         interrupt_ns: The function gets SIGINT then.
         until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
     """
@@ -202,7 +203,7 @@ def _boot(settings: MachineSettings, directory: Path) -> Iterator[subprocess.Pop
         *("con=null", "con0=null,fd:2", "quiet", "uml_dir=.", "umid=.machine"),
         *("rootfstype=hostfs", "ro"),
         "proc_mem.force_override=always",  # Clock faults write into the vDSO.
-        *(f'init="{sys.executable}"', "--", "-I", "-S", "-B", f'"{first_process.__file__}"'),
+        *(f'init="{sys.executable}"', "--", "-I", "-S", "-B", f'"{guest_init.__file__}"'),
     ]
     parent = os.getpid()
     with ExitStack() as stack:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from hearsay.base.names import MS, Nanos
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import JournalHeader

@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.analysis.inspector import inspector_class
+from hearsay.analysis.requested_checkers import apply_guarantee, checkers_of
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
 from hearsay.checker.base import Checker
-from hearsay.judging.asked import apply_guarantee, checkers_of
-from hearsay.judging.inspector import inspector_class
 from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue

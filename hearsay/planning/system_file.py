@@ -63,7 +63,7 @@ def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
 
 
 def code_overrides(system: str | None, run: RunDirectory) -> dict[str, str | None]:
-    """Return the options of ``run`` that ``--system`` replaces, as ``resolve_in_project`` takes them.
+    """Return the options of ``run`` that ``--system`` replaces, for ``resolve_in_project``.
 
     Raises:
         BadInput: The system cannot be loaded, or the run was simulated.

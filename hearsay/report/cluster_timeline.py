@@ -13,7 +13,7 @@ from itertools import pairwise
 from operator import attrgetter, itemgetter
 from typing import Final, TypeVar
 
-from hearsay.checker.raft.life import (
+from hearsay.checker.raft.timeline import (
     FOLLOWER,
     POINTS_MAX,
     Boot,

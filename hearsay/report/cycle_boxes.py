@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 from hearsay.checker.verdict import Dependency
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Append, Ok, Poll, Read, Send, Write
-from hearsay.histories.ending import steps_of
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call, describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.quantities import format_count
 
 _STEPS_SHOWN_MAX: Final = 6
 """A longer transaction is cut down to the steps that its arrows touch."""
@@ -28,8 +28,8 @@ class Box:
 
     Attributes:
         in_line: The line at which the arrow from the transaction before it ends.
-        out_line: The line at which ``edge``, the arrow to the next transaction, begins.  The order of
-            processes and of real time concerns a whole transaction, so its arrows touch line 0.
+        out_line: The line at which ``edge``, the arrow to the next transaction, begins.  The order
+            of processes and of real time concerns a whole transaction, so its arrows touch line 0.
     """
 
     lines: tuple[str, ...]

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from hearsay.analysis.messages import NO_MESSAGES, Messages
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.metrics import Metric
-from hearsay.checker.raft.life import ClusterTimeline
+from hearsay.checker.raft.timeline import ClusterTimeline
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.call import Call, Txn, key_of
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
-from hearsay.judging.messages import NO_MESSAGES, Messages
 from hearsay.report.node_logs import Excerpt, LogLine
 
 

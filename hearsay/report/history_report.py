@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from hearsay.checker.metrics import NO_METRICS, Metric
-from hearsay.checker.raft.life import (
+from hearsay.checker.raft.timeline import (
     cluster_timeline,
 )
 from hearsay.checker.verdict import Verdict, combine
@@ -32,11 +32,11 @@ def render_history(
     """Return the report as HTML.
 
     Args:
-        history: The history as it was judged.
+        history: The history as it was checked.
         verdicts: The verdict of each checker, by its name.
         events: The journal, if the history has one.
-        traces: The events of each node, if they were judged.
-        configuration: The rows of the table that says how the history was read and judged.
+        traces: The events of each node, if they were checked.
+        configuration: The rows of the table that says how the history was read and checked.
         command: The command line that checks it again.
         is_timed: False if the times of the history only give an order.
 

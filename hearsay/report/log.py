@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import Final
 
+from hearsay.analysis.inspector import read_traces
 from hearsay.base.names import Nanos
 from hearsay.histories.cluster.event import (
     Completed,
@@ -25,10 +26,9 @@ from hearsay.histories.cluster.messages import RecordedMessage, read_messages
 from hearsay.histories.cluster.observation import Down, Observation, Up
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.cluster.trace_text import describe_event
+from hearsay.histories.formatting import format_seconds, list_names
 from hearsay.histories.journal import read_journal, read_observations
 from hearsay.histories.notation import describe_call, describe_outcome
-from hearsay.histories.quantities import format_seconds, list_names
-from hearsay.judging.inspector import read_traces
 from hearsay.report.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import printable
 from hearsay.runs.store import RunDirectory

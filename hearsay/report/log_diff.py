@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from os.path import commonprefix
 from typing import Final
 
-from hearsay.checker.two_logs import ExcerptEntry, LogDiff
+from hearsay.checker.log_diff import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
 

@@ -16,9 +16,9 @@ from hearsay.base.errors import ReportError
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
-from hearsay.histories.quantities import format_count, format_seconds
 from hearsay.report.cycles import draw_cycle
 from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
 from hearsay.report.log_diff import log_diff_rows

@@ -12,19 +12,19 @@ from typing import Final, TypeAlias, TypeVar
 
 import numpy as np
 
+from hearsay.analysis.messages import CLIENTS, MESSAGE_KINDS, Messages
 from hearsay.base.names import MS
 from hearsay.checker.anomalies import name_of_kind
-from hearsay.checker.raft.life import FOLLOWER, ClusterTimeline, Point
+from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_code
+from hearsay.histories.formatting import natural_key
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import natural_key
-from hearsay.judging.messages import CLIENTS, MESSAGE_KINDS, Messages
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.partition import describe_partition

@@ -12,7 +12,7 @@ from typing import Any
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from hearsay.histories.quantities import describe_duration, format_count, list_names
+from hearsay.histories.formatting import describe_duration, format_count, list_names
 from hearsay.report.wording import (
     printable,
     shorten,

@@ -24,9 +24,9 @@ from hearsay.checker.verdict import (
 )
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
+from hearsay.histories.formatting import format_count, join_names
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, time_formatter_for
-from hearsay.histories.quantities import format_count, join_names
 from hearsay.report.log_diff import log_diff_lines
 from hearsay.report.wording import (
     as_sentence,
@@ -81,7 +81,9 @@ def ineffective_fault_lines(events: Sequence[Event]) -> Iterator[str]:
         f"  {shorten(description, _WIDTH_MAX)}" for description in ineffective[:_FAULTS_MAX]
     )
     if len(ineffective) > _FAULTS_MAX:
-        yield f"  ... and {format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
+        yield (
+            f"  ... and {format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
+        )
 
 
 def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
@@ -190,7 +192,9 @@ def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
                 if len(verdicts) == 1:  # Otherwise the list would bury the workload's verdict.
                     yield from (f"  {line}" for line in describe_scope(verdict)[1:])
                 elif verdict.scope.unchecked:
-                    yield f"  Invariants not exercised: {_list_invariants(verdict.scope.unchecked)}."
+                    yield (
+                        f"  Invariants not exercised: {_list_invariants(verdict.scope.unchecked)}."
+                    )
 
 
 def _list_invariants(invariants: Iterable[str]) -> str:

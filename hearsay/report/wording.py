@@ -15,10 +15,10 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge
 from hearsay.histories.call import Add, Append, Call, MicroOp, Outcome, Remove, Send, Txn
-from hearsay.histories.ending import steps_of
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.formatting import describe_duration
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.quantities import describe_duration
 
 TEXT_MAX: Final = 200
 """Values and reasons are cut to this many characters; the history file has the full text."""

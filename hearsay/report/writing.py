@@ -1,4 +1,4 @@
-"""Write the report of a judged run, or of a history that belongs to no stored run."""
+"""Write the report of a checked run, or of a history that belongs to no stored run."""
 
 from __future__ import annotations
 
@@ -8,25 +8,25 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses
+from hearsay.analysis.inspector import call_inspector
+from hearsay.analysis.messages import Messages
+from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import ReportError
 from hearsay.base.files import wrap_os_errors, write_atomically
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import SECOND
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.outages import STALLS
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.errors import HistoryError
+from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import read_observations, read_polls
-from hearsay.histories.quantities import format_seconds
-from hearsay.judging.analysis import Analysis
-from hearsay.judging.diagnosis import Diagnosis, add_diagnoses
-from hearsay.judging.inspector import call_inspector
-from hearsay.judging.messages import Messages
 from hearsay.report.cluster_timeline import build_timeline
 from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
+from hearsay.report.narrative import abridged, narrative_of
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
-from hearsay.report.story import abridged, narrative_of
 from hearsay.report.wording import printable
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord

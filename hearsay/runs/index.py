@@ -1,7 +1,7 @@
 """A SQLite index of the run store, for searching and pruning hundreds of thousands of runs.
 
 The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
-that makes, judges or deletes runs can ignore the table, and it can be deleted at any time. A
+that makes, checks or deletes runs can ignore the table, and it can be deleted at any time. A
 *folder* holds the runs of one workload.  It is scanned again only if its modification time has
 changed.  Writing a verdict inside a run does not change that time, so ``RunStore.record_verdict``
 touches the folder.
@@ -24,7 +24,7 @@ from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.kinds import is_default_variant, variants_of, without_variant
 from hearsay.runs.store import CAMPAIGNS, SCHEDULES, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.workloads.peers import WORKLOAD_ALIASES
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
 SCHEMA_VERSION: Final = 6

@@ -13,7 +13,7 @@ from typing import Final
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import did_you_mean
-from hearsay.histories.quantities import natural_key
+from hearsay.histories.formatting import natural_key
 from hearsay.runs.option_types import DAY_S, AllowedRange
 from hearsay.runs.options import OPTIONS
 

@@ -30,7 +30,7 @@ from hearsay.runs.option_types import (
     convert_value,
 )
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.workloads.peers import WORKLOAD_ALIASES
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
 DURATION: Final = "DURATION"
 """The metavar of options that take "30s" or "5m"."""
@@ -338,7 +338,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         ),
     ] = {}
     inspector: str = ""
-    """The ``System.inspector`` of the system, so that the run can be judged again without it."""
+    """The ``System.inspector`` of the system, so that the run can be checked again without it."""
     stall_max_s: float | None = None
     """The ``System.stall_max_s`` of the system, for the same reason."""
     automatic_failover: bool = True

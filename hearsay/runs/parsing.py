@@ -20,10 +20,10 @@ from hearsay.runs.workload_file import (
     load_workload,
     parse_workload_options,
 )
+from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
 from hearsay.workloads.options import Setting
-from hearsay.workloads.peers import resolve_alias
 
 READ_MODES: Final = ("linearizable", "local", "lease", "mixed")
 

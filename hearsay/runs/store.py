@@ -32,7 +32,7 @@ from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.messages import MESSAGES_FILE
-from hearsay.histories.quantities import natural_key
+from hearsay.histories.formatting import natural_key
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
@@ -194,13 +194,13 @@ class RunDirectory:
             raise BadInput(f"{self.schedule}: {error}") from error
 
     def read_verdict(self) -> Verdict | None:
-        """Return the verdict of the whole run; ``None`` if it was not judged yet."""
+        """Return the verdict of the whole run; ``None`` if it was not checked yet."""
         if not self.verdict.exists():
             return None
         return combine(read_verdicts(self.verdict).values())
 
     def has_failed(self) -> bool:
-        """Return whether the run was judged, and is not valid."""
+        """Return whether the run was checked, and is not valid."""
         try:
             return not isinstance(self.read_verdict(), Valid | None)
         except BadInput:
@@ -299,7 +299,7 @@ class RunStore:
                     self._link(name, newest)
 
     def record_verdict(self, run: RunDirectory, verdict: Verdict) -> None:
-        """Update the store after ``run`` was judged.
+        """Update the store after ``run`` was checked.
 
         Point ``latest-failed`` at the run unless it is valid. Touch the run's parent directory, so
         that ``RunIndex`` scans that directory again.
@@ -359,7 +359,8 @@ def _require_free_space(folder: Path) -> None:
     free_bytes = shutil.disk_usage(folder).free
     if free_bytes < FREE_BYTES_MIN:
         raise EnvironmentFailure(
-            f"no space left for runs in {folder}: only {free_bytes / 2**20:.1f} MiB are free, and a run"
+            f"no space left for runs in {folder}:"
+            f" only {free_bytes / 2**20:.1f} MiB are free, and a run"
             f" needs {FREE_BYTES_MIN >> 20}; 'hearsay runs --prune' deletes old runs"
         )
 

@@ -12,7 +12,7 @@ from typing import IO, Final
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
-from hearsay.histories.formats.source import find_history_file
+from hearsay.histories.formats.text_file import find_history_file
 from hearsay.histories.formats.traces import find_traces
 
 # Read a history from standard input or another pipe.

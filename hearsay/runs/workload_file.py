@@ -1,7 +1,7 @@
 """Load the workload of a run, apply its options, and check that a user's workload is complete.
 
 A user's workload is found by its *place*: ``FILE.py:NAME``, or ``FILE.py:SYSTEM.workloads[NAME]``
-if a system lists it.  A run stores the place, with an absolute path, so that it can be judged
+if a system lists it.  A run stores the place, with an absolute path, so that it can be checked
 again.
 """
 
@@ -17,20 +17,20 @@ from typing import Any, Final
 
 from hearsay.base.errors import BadOption
 from hearsay.base.loading import load
-from hearsay.base.mistakes import UserCodeFailed, user_error_in, wrap_user_errors
 from hearsay.base.spelling import not_one_of
+from hearsay.base.user_errors import UserCodeFailed, user_error_in, wrap_user_errors
 from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
 from hearsay.runs.options import RunOptions
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.system import System
+from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import clients, settings, workload, workload_names
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.options import Setting, with_settings
-from hearsay.workloads.peers import resolve_alias
 from hearsay.workloads.shapes import shapes_of
 
 _SYSTEM: Final[Any] = System  # mypy refuses an abstract class as a ``type``.
@@ -97,7 +97,7 @@ def load_workload(
 
 
 def absolute_import_path(import_path: str, default: str = "workload") -> str:
-    """Return ``import_path`` with an absolute path, and with the name ``default`` if it has none."""
+    """Return ``import_path`` with an absolute path, and the name ``default`` if it has none."""
     file, colon, name = import_path.rpartition(":")
     if not colon:
         file, name = import_path, default

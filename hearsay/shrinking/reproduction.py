@@ -14,7 +14,7 @@ from typing import Any, Final
 from msgspec.structs import asdict, replace
 
 from hearsay.base.loading import is_import_path
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of

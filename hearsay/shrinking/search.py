@@ -256,7 +256,7 @@ def _misses(base: _SearchNode, reduction: Reduction) -> int:
 
 
 def _superset_misses(base: _SearchNode, reduction: Reduction) -> int:
-    """Count the vain trials that kept the faults that ``reduction`` keeps, and others of ``base``."""
+    """Count the trials that did not fail with a superset of the faults that ``reduction`` keeps."""
     kept, base_faults = set(reduction.args), set(base.faults)
     return sum(
         count

@@ -14,6 +14,7 @@ from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskSlow, PowerLoss
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.network import (
     Halves,
     Isolate,
@@ -21,7 +22,6 @@ from hearsay.nemesis.faults.network import (
     OneWay,
     SlowLinks,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import Named, Target

@@ -1,4 +1,4 @@
-"""Choose the failure that a shrunk run must still show, and find it in a judged run."""
+"""Choose the failure that a shrunk run must still show, and find it in a checked run."""
 
 from __future__ import annotations
 

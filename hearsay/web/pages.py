@@ -11,10 +11,10 @@ from hearsay.base.errors import HearsayError
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.errors import HistoryError
+from hearsay.histories.formatting import describe_duration
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.histories.quantities import describe_duration
 from hearsay.report.measurements import FunctionRow
 from hearsay.report.page import verdict_note
 from hearsay.runs.index import UNCHECKED, UNREADABLE

@@ -54,7 +54,7 @@ class Progress(Struct, frozen=True, kw_only=True):
         seconds: One pair for each recent second: the number of ok operations, and whether a fault
             was active.
         events: The latest faults and notes in words, the newest last.
-        judged: True if the verdict is stored, so that nothing more will come.
+        checked: True if the verdict is stored, so that nothing more will come.
     """
 
     time: int

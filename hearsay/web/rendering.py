@@ -7,7 +7,7 @@ from typing import Final
 
 from jinja2 import Environment
 
-from hearsay.histories.quantities import describe_duration
+from hearsay.histories.formatting import describe_duration
 from hearsay.report import templating
 
 STYLE: Final = "hearsay.css"

@@ -10,7 +10,7 @@ from starlette.responses import (
 )
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from hearsay.base.own_pages import check_origin
+from hearsay.base.same_origin import check_origin
 
 CSP: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"

@@ -1,4 +1,4 @@
-"""What the harness observes of the nodes during a live run; it is shown, but never judged.
+"""What the harness observes of the nodes during a live run; it is shown, but never checked.
 
 A run's ``observations.jsonl`` has one ``Observation`` on each line, in order of time.  Each says
 that something has changed since the last look, some milliseconds before.

@@ -83,7 +83,8 @@ class PartialTrace:
 
     Attributes:
         torn_lines: The numbers of the lines that a kill cut short; they are left out.
-        unknown_fields: Each field that its kind of event does not have, with the first line that gives it.
+        unknown_fields: Each field that its kind of event does not have, with the first line that
+            gives it.
     """
 
     file: str

@@ -68,8 +68,8 @@ class LogEntry(Struct, frozen=True, array_like=True):
 class _Poll(Struct, frozen=True, kw_only=True, tag_field="poll"):
     """An answer that ``node`` gave at some time between ``requested`` and ``answered``.
 
-    Both times are on the journal's clock.  ``incarnation`` is the number of the node's starts so far, from
-    1; the whole answer comes from that life.
+    Both times are on the journal's clock.  ``incarnation`` is the number of the node's starts so
+    far, from 1; the whole answer comes from that life.
     """
 
     node: str

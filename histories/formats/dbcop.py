@@ -15,8 +15,8 @@ from typing import Final
 
 from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.isolation import Transaction, completion_entries
 from hearsay.histories.formats.jepsen import MalformedRecord
+from hearsay.histories.formats.plume import Transaction, completion_entries
 
 _METADATA_FIELDS: Final = frozenset({"params", "info", "start", "end"})
 

@@ -10,16 +10,16 @@ from itertools import chain
 from typing import Final
 
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.formats import dbcop, isolation, porcupine
+from hearsay.histories.formats import dbcop, plume, porcupine
+from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError
+from hearsay.histories.formats.edn import parse_values
+from hearsay.histories.formats.edn_export import parse_events
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.exported import parse_events
 from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
-from hearsay.histories.formats.logs import LogFile
-from hearsay.histories.formats.operations import Assembled, assemble
+from hearsay.histories.formats.jepsen_log import LogFile
 from hearsay.histories.formats.record_file import RecordFile
-from hearsay.histories.formats.source import Location, Progress, TextFile
-from hearsay.histories.formats.syntax.edn import parse_values
+from hearsay.histories.formats.text_file import Location, Progress, TextFile
 from hearsay.histories.history import History
 from hearsay.histories.pairing import pair_events
 
@@ -125,7 +125,7 @@ def _parse(
         case "dbcop-json":
             parsed.entries = dbcop.entries_of(RecordFile(source).records(progress), parsed.left_out)
         case "isolation-text":
-            parsed.entries = isolation.entries_of(source.lines(progress))
+            parsed.entries = plume.entries_of(source.lines(progress))
         case _:
             file = _log_file(source, format_) if format_ in _LOG_FORMATS else RecordFile(source)
             jepsen = JepsenReader(renames)

@@ -22,11 +22,11 @@ from msgspec.structs import replace
 from hearsay.base.names import Nanos
 from hearsay.histories.call import Call, Ok, Txn, function_of, is_valid_answer_count
 from hearsay.histories.errors import MalformedHistory, UnsupportedValue
+from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
 from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
 from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
-from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields

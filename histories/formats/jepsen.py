@@ -42,7 +42,8 @@ class JepsenReader:
         clients: A temporary, negative process number for each client that has only a name. The
             function ``assign_process_ids`` assigns real ones once the whole file is read.
         nemesis: The entries of the nemesis that were read so far.
-        pending_anonymous: The invocations without a process that have no completion yet, by their index.
+        pending_anonymous: The invocations without a process that have no completion yet, by their
+            index.
         notes: Sentences about how the entries were read.
     """
 

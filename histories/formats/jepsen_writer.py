@@ -40,7 +40,7 @@ from hearsay.histories.call import (
     fields_of,
     function_of,
 )
-from hearsay.histories.ending import final_indices
+from hearsay.histories.final_reads import final_indices
 from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data, EdnSet
 from hearsay.histories.history import FaultWindow, History
@@ -54,8 +54,9 @@ NEMESIS: Final = ":nemesis"
 class Line:
     """One output line.
 
-    ``order`` breaks ties in time.  ``process`` and ``value`` are EDN text, and so is ``extra_fields``:
-    further fields, each after a comma.  ``op`` is the operation that the line completes, if any.
+    ``order`` breaks ties in time.  ``process`` and ``value`` are EDN text, and so is
+    ``extra_fields``: further fields, each after a comma.  ``op`` is the operation that the line
+    completes, if any.
     """
 
     time: Nanos

@@ -109,7 +109,10 @@ class Operation(NamedTuple):
 def operations_of(
     maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
 ) -> Iterator[Operation]:
-    """Convert (index, JSON record) pairs to operations.  A malformed record raises ``MalformedRecord``."""
+    """Convert (index, JSON record) pairs to operations.
+
+    A malformed record raises ``MalformedRecord``.
+    """
     for number, value in maps:
         fields = _fields(value)
         called, returned = (

@@ -9,20 +9,20 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.source import (
-    FILE_START,
-    VALUE_CHARS_MAX,
-    Location,
-    Progress,
-    TextFile,
-)
-from hearsay.histories.formats.syntax.edn import (
+from hearsay.histories.formats.edn import (
     EdnSyntaxError,
     parse_values,
     scan_spans,
     unfinished_error,
     without_comments,
+)
+from hearsay.histories.formats.entry import Data
+from hearsay.histories.formats.text_file import (
+    FILE_START,
+    VALUE_CHARS_MAX,
+    Location,
+    Progress,
+    TextFile,
 )
 
 _BLANK: Final = " \t\r\n,"

@@ -21,8 +21,8 @@ from typing import Final
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.timestamps import parse_date, parse_time
+from hearsay.histories.formatting import describe_duration, format_count_phrase
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import describe_duration, format_count_phrase
 from hearsay.histories.time_units import TIME_UNITS, guess_unit, to_nanos
 
 JITTER_MAX_NS: Final = 1_000_000

@@ -28,8 +28,8 @@ from hearsay.base.names import MS, PPM, SECOND
 from hearsay.nemesis.clocks.leased_time import TIMESPEC, ClockReading, LeasedTime
 from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Hold, SyscallResult
+from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
 CHECK_INTERVAL_NS: Final = 100 * MS
@@ -68,7 +68,7 @@ class DeadlineHandler:
 
     def handle(self, call: SystemCall) -> Decision:
         first, second, third, fourth, *_ = call.arguments
-        with suppress(OSError, struct.error, ValueError):  # The kernel finds the mistake, too.
+        with suppress(OSError, struct.error, ValueError):  # The kernel finds the error, too.
             match call.name:
                 case "futex" if second & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
                     [clock] = _clocks_of_deadline(call)
@@ -151,7 +151,7 @@ class DeadlineHandler:
 
 
 class _TimedWait:
-    """A ``futex`` or ``clock_nanosleep`` that ends when the node's ``clock`` shows ``deadline_ns``."""
+    """A ``futex`` or ``clock_nanosleep`` that ends when ``clock`` shows ``deadline_ns``."""
 
     def __init__(
         self,

@@ -17,8 +17,8 @@ from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed,
 class ActiveCondition:
     """A condition that has been active ``since_ns`` some time.
 
-    ``last_reading`` says what the clock showed when the node last read it while the condition made it
-    wrong; it is empty until then.
+    ``last_reading`` says what the clock showed when the node last read it while the condition made
+    it wrong; it is empty until then.
     """
 
     condition: ClockCondition

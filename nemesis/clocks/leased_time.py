@@ -42,8 +42,8 @@ from hearsay.nemesis.clocks.vdso import (
 )
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import SyscallResult
+from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
 
 TIMESPEC: Final = struct.Struct("=qq")
 LEASE_NS: Final = 100 * MS

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from hearsay.base.names import PPM
-from hearsay.nemesis.supervisor.executable import sections, segments, string_at
+from hearsay.nemesis.supervisor.elf import sections, segments, string_at
 from hearsay.system_under_test.processes.linux import TRUE_TIME_MAGIC
 
 # Plan the changes to a vDSO that make a process read its clocks from a lease (x86-64).
@@ -51,7 +51,7 @@ _SYMBOL: Final = struct.Struct("<I4xQQ")
 
 
 class TimeLease(NamedTuple):
-    """What the clocks show from ``since_ns`` to ``until_ns``, in nanoseconds of true monotonic time.
+    """What the clocks show from ``since_ns`` to ``until_ns``, in true monotonic time.
 
     At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
     Monotonic clocks show at least ``floor_ns``, plus their origin.  Wall clocks add ``wall_ns``.
@@ -91,8 +91,8 @@ class UnknownLayout(Exception):
 def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
     """Return the edits for the vDSO ``image``: the stub with its data, and then the jumps to it.
 
-    ``origins_ns`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the monotonic
-    clock.
+    ``origins_ns`` says, for each of ``CLOCKS``, by how many nanoseconds it is ahead of the
+    monotonic clock.
 
     Raises:
         UnknownLayout: A function is missing, or there is no room.

@@ -16,14 +16,14 @@ from typing import Final
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.damage import relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
-from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, Hold
+from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.system_under_test.processes import tree
 
 LINGER_S: Final = 0.05
@@ -48,8 +48,8 @@ _AFTER: Final = frozenset(
 class _CrashPoint:
     """A crash at call no. ``count``, of which the node has made ``seen``.
 
-    ``reached`` gets the call and a description of it, or ``None`` if it never came. With ``tear_rng``,
-    only the writes count that a crash can cut short, and that chooses where.
+    ``reached`` gets the call and a description of it, or ``None`` if it never came. With
+    ``tear_rng``, only the writes count that a crash can cut short, and that chooses where.
     """
 
     moment: CrashMoment

@@ -40,7 +40,7 @@ from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, Logg
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.own import LOG_PREFIX
+from hearsay.system_under_test.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.system import overrides
 
 DAMAGED_START_TIMEOUT_S: Final = 10.0
@@ -190,7 +190,7 @@ class Disks(NodeHooks):
     def handle_exit(self, death: UnexpectedExit) -> bool:
         node = NodeId(death.name)
         if node in self._supplies:
-            self._supplies[node].on_stop()  # Its damaged files may be mended at once.
+            self._supplies[node].on_stop()  # Its damaged files may be repaired at once.
         if node in self._start_attempts:
             self._start_attempts[node].exit = ProcessFailed(
                 death.cause, death.last_log_lines, death.exit_status
@@ -423,7 +423,7 @@ class Disks(NodeHooks):
             await self._nodes.kill_process(node)
             self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)  # It may log why it refuses.
         else:
-            self._nodes.admit_clients(node)  # Only now: mending would take back their writes.
+            self._nodes.admit_clients(node)  # Only now: repairing would take back their writes.
         if attempt.exit is None:
             return problem
         if _is_cpu_fault(attempt.exit):

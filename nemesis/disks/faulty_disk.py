@@ -17,8 +17,8 @@ from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnl
 from hearsay.nemesis.disks.damage import relative_name
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
-from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
+from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.system_under_test.nodes.logs import LoggedLine
 
 _GROWING_SYSCALLS: Final = (*WRITES, "fallocate", "ftruncate", "truncate")
@@ -58,9 +58,9 @@ class FaultyDisk:
     """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
 
     Attributes:
-        failed_at_ns: When the node last got an error or logged one, by ``monotonic_ns``, or when its
-            disk was repaired after that. It may rightly die of the error until it has recovered;
-            then this is ``None``.
+        failed_at_ns: When the node last got an error or logged one, by ``monotonic_ns``, or when
+            its disk was repaired after that. It may rightly die of the error until it has
+            recovered; then this is ``None``.
     """
 
     def __init__(

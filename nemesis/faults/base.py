@@ -11,9 +11,9 @@ from msgspec import Struct
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.evidence import Evidence, merge_evidence
-from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import (
     AnyNode,
     ChainRole,
@@ -34,8 +34,8 @@ class ClusterView:
     """The state of the cluster when a fault begins.
 
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
-    nodes. ``rng`` is the random generator for the fault's choices. ``trigger_node`` is the node whose
-    event has fired the fault, if it had a trigger. ``damaged`` is the answer of
+    nodes. ``rng`` is the random generator for the fault's choices. ``trigger_node`` is the node
+    whose event has fired the fault, if it had a trigger. ``damaged`` is the answer of
     ``DiskControl.damaged_nodes``.  For ``reports_leader`` see ``Controls``.
     """
 
@@ -49,7 +49,7 @@ class ClusterView:
     reports_leader: bool = True
 
     def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
-        """Return the nodes that ``target`` stands for now, chosen from ``candidates`` (default: all)."""
+        """Return the nodes that ``target`` stands for now, among ``candidates`` (default: all)."""
         nodes = candidates or self.nodes
         if not (self.reports_leader or self.sources) and isinstance(
             target, Leader | Follower | ChainRole

@@ -7,9 +7,9 @@ from typing import Final, TypeAlias
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
+from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 LEASE_DRIFT_PPM: Final = 4_000

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.base.names import NodeId
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import describe_target
 
 

@@ -8,9 +8,9 @@ from typing import ClassVar, TypeAlias
 from hearsay.base.globs import require_glob
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Corruption
+from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 

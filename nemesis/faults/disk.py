@@ -8,10 +8,10 @@ from typing import TypeAlias
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import conditions
 from hearsay.nemesis.conditions import Tearing
+from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.faults.process import StopFault
-from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 

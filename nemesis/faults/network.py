@@ -17,6 +17,7 @@ from hearsay.base.errors import BadField
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import ClusterView, LinkFault
 from hearsay.nemesis.links.conditions import (
@@ -39,7 +40,6 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
     describe_condition,
 )
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import (
     All,
     AnyNode,
@@ -299,7 +299,8 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
 class NodeLinksFault(LinkConditionFault, frozen=True):
     """The base class of faults that impose one condition on all links of the target's nodes.
 
-    The fields after ``target`` are the arguments with which ``make_condition`` makes that condition.
+    The fields after ``target`` are the arguments with which ``make_condition`` makes that
+    condition.
     """
 
     make_condition: ClassVar[Callable[..., Condition]]

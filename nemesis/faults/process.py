@@ -9,9 +9,9 @@ from hearsay.base.errors import BadField
 from hearsay.base.globs import require_glob
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import SIMULATED_MOMENTS, SYSCALL_MOMENTS, CrashMoment
+from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
-from hearsay.nemesis.parts import Capability, Controls
 from hearsay.nemesis.target import describe_target
 
 

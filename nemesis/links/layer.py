@@ -11,7 +11,7 @@ from typing import Final, Self
 
 from msgspec.structs import asdict
 
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.evidence import Evidence
@@ -57,7 +57,7 @@ class LinkLayer(ABC):
     """
 
     def __init__(self, endpoints: Collection[str], rng: random.Random) -> None:
-        """Make a link from each of ``endpoints`` to each other; ``rng`` draws the faults' effects."""
+        """Make a link between any two ``endpoints``; ``rng`` draws the faults' effects."""
         links = (Link(a, b) for a in endpoints for b in endpoints if a != b)
         self._states = {link: LinkState(link, rng) for link in links}
         self._active: list[_ActiveCondition] = []

@@ -53,8 +53,8 @@ class LinkCounts(Struct):
         connections_unidentified: Connections accepted from ``UNIDENTIFIED``.
         connections_broken: Connections aborted by a reset or a refusal, or on healing because they
             had lost data.
-        connections_half_open: Connections closed at the link's target without its source learning of
-            it.
+        connections_half_open: Connections closed at the link's target without its source learning
+            of it.
         requests_dropped, requests_repeated, requests_delayed, requests_reordered, requests_failed:
             Requests from the link's source that a fault dropped, repeated, and so on.
         replies_dropped: Replies lost to a fault on this link. For the link from A to B, these are
@@ -108,8 +108,8 @@ class LinkState:
     connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
     to B, and none from B to A.
 
-    ``is_passthrough`` is true if the link passes bytes as they come. ``last_sent_s`` is the event loop's
-    time at which A last sent anything while the link was plain.
+    ``is_passthrough`` is true if the link passes bytes as they come. ``last_sent_s`` is the event
+    loop's time at which A last sent anything while the link was plain.
     """
 
     __slots__ = (

@@ -7,17 +7,17 @@ import itertools
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.tasks import spawn
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import pause
-from hearsay.histories.quantities import list_names
+from hearsay.histories.formatting import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import USE_HOSTS, IneffectiveFault
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
-from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.nemesis.links.proxy.peers import connected_pairs
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.system import overrides
@@ -36,8 +36,8 @@ class Links:
         """Apply ``condition`` to ``links`` until it is lifted.
 
         Raises:
-            IneffectiveFault: The fault would have no effect: it targets links between nodes, but no node
-                has ever reached another one through the harness.
+            IneffectiveFault: The fault would have no effect: it targets links between nodes, but no
+                node has ever reached another one through the harness.
         """
         if self._firewall.handles(links, condition):
             await self._firewall.impose(links, condition)

@@ -15,8 +15,8 @@ from hearsay.histories.op import ProcessId
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.nemesis.links.proxy.control import ProxyLayer
 from hearsay.nemesis.links.proxy.peers import CallerLookup
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
 from hearsay.system_under_test.node import Node
@@ -56,7 +56,7 @@ class ProxyNetwork:
         rng: random.Random,
         root_pids: Callable[[], Mapping[str, int]],
     ) -> None:
-        """Reserve ports and make proxies; ``root_pids`` maps running nodes to their first processes."""
+        """Reserve ports and make proxies; ``root_pids`` maps running nodes to their root pids."""
         with ExitStack() as stack:
             self._ports = {
                 (node, service): stack.enter_context(closing(ReservedPort()))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias
 
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import SystemCall
+from hearsay.nemesis.supervisor.system_call import SystemCall
 
 
 @dataclass(frozen=True, slots=True)

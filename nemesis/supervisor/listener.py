@@ -10,8 +10,8 @@ import signal
 import struct
 from typing import Final
 
-from hearsay.nemesis.supervisor.call import SystemCall, libc_with_gil
 from hearsay.nemesis.supervisor.handler import SyscallResult
+from hearsay.nemesis.supervisor.system_call import SystemCall, libc_with_gil
 from hearsay.system_under_test.processes.errors import ProcessControlError
 from hearsay.system_under_test.processes.syscalls import native_architecture
 

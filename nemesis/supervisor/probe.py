@@ -11,17 +11,17 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.supervisor import Supervisor
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from hearsay.system_under_test.processes.syscalls import ARCHITECTURES
 
 _PROBE_TIMEOUT_S: Final = 30.0
 _PROBE_PROGRAM: Final = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.hand_over import submit
+from hearsay.system_under_test.processes.seccomp import install_filter
 try:
-    submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
+    install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
     os.truncate("/", 0)
 except IsADirectoryError:
     pass

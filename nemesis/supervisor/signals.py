@@ -12,7 +12,7 @@ from signal import SIG_DFL, SIG_IGN, Signals
 from typing import Final
 
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
 
 _IRRELEVANT: Final = (
     "SIGINT",

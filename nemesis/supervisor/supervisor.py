@@ -16,15 +16,15 @@ from typing import Final, NamedTuple
 from hearsay.base.names import MS, NodeId
 from hearsay.base.wall_clock import RunClock
 from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
-from hearsay.nemesis.supervisor.call import SIDE_EFFECT_WINDOW_NS, Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Handler, Hold
 from hearsay.nemesis.supervisor.listener import COMPAT_SYSCALL, SeccompListener
 from hearsay.nemesis.supervisor.signals import SignalHandlers
+from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS, Interference, SystemCall
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.processes.child import ChildProcess
 from hearsay.system_under_test.processes.errors import ProcessControlError
-from hearsay.system_under_test.processes.hand_over import FINAL_CALL, KILLABLE
+from hearsay.system_under_test.processes.seccomp import FINAL_CALL, KILLABLE
 from hearsay.system_under_test.processes.syscalls import native_architecture
 
 _CLOSE: Final = b"close"
@@ -38,7 +38,10 @@ SCAN_MAX_NS: Final = 16 * MS
 
 
 class _HeldCall(NamedTuple):
-    """A call that goes to ``then`` at ``due_ns`` ns, and from there to handler no. ``handler_index``."""
+    """A call that goes to ``then`` at ``due_ns`` ns, and from there to handler no.
+
+    ``handler_index``.
+    """
 
     due_ns: float
     then: Callable[[], Decision]
@@ -155,7 +158,7 @@ class Supervisor:
 
     @property
     def load(self) -> float:
-        """The share of about the last ``SIDE_EFFECT_WINDOW_NS`` that the thread has spent working."""
+        """The share of about the last ``SIDE_EFFECT_WINDOW_NS`` that the thread spent working."""
         time_ns, share = self._load
         return share * math.exp((time_ns - self._clock.now()) / SIDE_EFFECT_WINDOW_NS)
 
@@ -262,7 +265,10 @@ class Supervisor:
         handler_index: int = 0,
         first: Callable[[], Decision] = lambda: None,
     ) -> None:
-        """Ask ``first``, and then the handlers from no. ``handler_index`` on, until one answers or holds."""
+        """Ask ``first``, and then the handlers from no.
+
+        ``handler_index`` on, until one answers or holds.
+        """
         decision: Decision = None
         if call.name == COMPAT_SYSCALL:
             reason = "it runs a 32-bit program; use a 64-bit build"

@@ -18,7 +18,7 @@ WORK_S = 0.05
 
 class Client(etcd.Client):
     def __init__(self, node: Node, lease_s: int, is_fenced: bool) -> None:
-        super().__init__(node, lease=lease_s)
+        super().__init__(node, lease_s=lease_s)
         self.is_fenced = is_fenced
 
     def call(self, call: Call) -> Outcome:

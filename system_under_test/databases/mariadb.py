@@ -3,7 +3,7 @@
     hearsay run --system mariadb --faults none
 
 It supports workloads with reads, writes and transactions.  The default isolation is repeatable
-read, as in MariaDB itself.  That level is judged as snapshot isolation, because its transactions
+read, as in MariaDB itself.  That level is checked as snapshot isolation, because its transactions
 read from snapshots.  It really is so with the setting snapshot_isolation=yes, and with
 isolation=serializable MariaDB is serializable.
 """

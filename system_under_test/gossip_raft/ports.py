@@ -63,8 +63,9 @@ class Storage(Protocol):
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         """Write ``persist``, and call ``on_durable`` once all of it survives a power loss.
 
-        The host does not call this again before ``on_durable`` was called. After an error ``on_durable``
-        is never called and the node stops, because a failed fsync must not be retried.
+        The host does not call this again before ``on_durable`` was called. After an error
+        ``on_durable`` is never called and the node stops, because a failed fsync must not be
+        retried.
 
         Raises:
             SyncFailed: The write failed during this call. A failure after it returns is reported by

@@ -32,7 +32,7 @@ from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 from hearsay.base.errors import EnvironmentFailure, HearsayError
 from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.processes.child import describe_exit
-from hearsay.system_under_test.processes.own import die_with_parent
+from hearsay.system_under_test.processes.parent import die_with_parent
 
 T = TypeVar("T")
 Notify: TypeAlias = Callable[[Any], None]

@@ -52,7 +52,7 @@ class LagTracker:
         for name, highest in self._targets.items():
             positions = {node: it for node, it in self._positions[name].items() if node in members}
             ahead = [positions[leader]] if leader in positions else positions.values()
-            # A deposed leader may have had entries that are gone; other checkers judge that.
+            # A deposed leader may have had entries that are gone; other checkers check that.
             target = min(highest, max((it.value for it in ahead), default=0))
             for node, (value, since) in sorted(positions.items()):
                 if value < target:

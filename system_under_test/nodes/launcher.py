@@ -26,9 +26,8 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.hand_over import install_filter, send_final_call
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
-from hearsay.system_under_test.processes.own import (
+from hearsay.system_under_test.processes.parent import (
     LOG_PREFIX,
     become_subreaper,
     die_with_parent,
@@ -36,6 +35,7 @@ from hearsay.system_under_test.processes.own import (
     notify_ready,
 )
 from hearsay.system_under_test.processes.ports import is_udp_bound
+from hearsay.system_under_test.processes.seccomp import install_filter, send_final_call
 from hearsay.system_under_test.processes.users import subprocess_user_args
 
 POLL_INTERVAL_MS: Final = 20

@@ -26,9 +26,9 @@ from typing import Any, Final, Literal, TypeAlias
 
 from hearsay.base.errors import BadOption
 from hearsay.base.files import wrap_os_errors
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import wait_all, wait_first
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formats.traces import RESTART_MARKER
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
@@ -130,8 +130,9 @@ class Nodes:
         skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
         restart_timeout_min_s: The least time limit for coming back after a fault.
         is_set_up: True once the first start is over.
-        blocks_clients_until_ready: If true, clients are kept from a system of one node until it is ready again.
-            Writes that queue up meanwhile would overtake reads, and so hide what a crash has lost.
+        blocks_clients_until_ready: If true, clients are kept from a system of one node until it is
+            ready again. Writes that queue up meanwhile would overtake reads, and so hide what a
+            crash has lost.
     """
 
     def __init__(
@@ -327,7 +328,10 @@ class Nodes:
     # --- stopping and pausing --------------------------------------------------
 
     async def kill(self, *nodes: NodeId) -> None:
-        """Kill ``nodes`` side by side; raise ``ProcessControlError`` or ``UserCodeFailed`` if not."""
+        """Kill ``nodes`` side by side.
+
+        Raise ``ProcessControlError`` or ``UserCodeFailed`` if not.
+        """
         await wait_all(map(self._kill, nodes))
 
     async def _kill(self, node: NodeId) -> None:
@@ -515,7 +519,7 @@ class Nodes:
         if not member.running:
             self._polling.end(node)
             if member.process is not None:
-                await member.process.wait()  # Its last exit is judged by what it had suffered.
+                await member.process.wait()  # Its last exit is checked by what it had suffered.
             member.has_died = False
             before = member.node
             member.node = replace(member.node, starts=member.node.starts + 1)
@@ -652,7 +656,7 @@ def record_restart(node: Node) -> None:
 
 
 def _require_launched(node: str, lines: Sequence[str]) -> None:
-    """Raise ``ProcessControlError`` if the last log lines of a node blame its end on our launcher."""
+    """Raise ``ProcessControlError`` if a node's last log lines blame its exit on our launcher."""
     for line in lines:
         if launcher.FAILURE_PREFIX in line:
             raise ProcessControlError(

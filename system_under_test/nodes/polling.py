@@ -16,9 +16,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Protocol, TypeAlias, TypeVar
 
-from hearsay.base.mistakes import UserException, defined_at, user_error_in
 from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.base.tasks import spawn
+from hearsay.base.user_errors import UserException, defined_at, user_error_in
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
@@ -198,10 +198,14 @@ class Poller:
                 if method == name and len(calls) >= PENDING_CALLS_MAX
             ]
             if name in self._no_answer_reasons:
-                yield f"polls are missing: {name}() never answered ({location}): {self._no_answer_reasons[name]}"
+                yield (
+                    f"polls are missing: {name}() never answered ({location}):"
+                    f" {self._no_answer_reasons[name]}"
+                )
             elif stuck:
                 yield (
-                    f"polls are missing: {name}() hangs for {', '.join(stuck)} ({location}); give its"
+                    f"polls are missing: {name}() hangs for {', '.join(stuck)} ({location});"
+                    " give its"
                     " requests a time limit"
                 )
 
@@ -278,7 +282,7 @@ class Poller:
             )
 
     async def _query(self, name: str, member: PolledNode, parse: Callable[[object], T]) -> T | None:
-        """Return the answer of the method ``name``, or ``None``; a mistake in it ends the run."""
+        """Return the answer of the method ``name``, or ``None``; an error in it ends the run."""
         method = self._guarded.method(name)
         try:
             if (raw := await self._call(name, member)) is None:
@@ -342,7 +346,7 @@ class Poller:
         return answer
 
     async def _resume(self, statuses: _Statuses, node: str, poll_task: object) -> object:
-        """Return the next of ``statuses``, and keep them for the next poll in this ``poll_task``."""
+        """Return the next of ``statuses``, and keep them for the next poll in ``poll_task``."""
         is_sync = isinstance(statuses, Generator)
         status = await self._guarded.run(next if is_sync else anext, statuses, _EXHAUSTED)
         if status is _EXHAUSTED:

@@ -18,7 +18,7 @@ from hearsay.base.tasks import spawn, wait_first
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
-from hearsay.system_under_test.processes.own import LOG_PREFIX
+from hearsay.system_under_test.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.processes.ports import listening_ports
 
 START_TIMEOUT_S: Final = 30.0
@@ -129,8 +129,8 @@ class ChildProcess:
     async def start(self, *extra_arguments: str, pass_fds: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
 
-        ``extra_arguments`` are arguments, and ``pass_fds`` descriptors, for this start only. If the process
-        is already running, do nothing and return an empty dictionary.
+        ``extra_arguments`` are arguments, and ``pass_fds`` descriptors, for this start only. If the
+        process is already running, do nothing and return an empty dictionary.
 
         Raises:
             ProcessFailed: It ended, or was not ready in time and was killed.

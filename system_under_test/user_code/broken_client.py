@@ -18,7 +18,7 @@ class BrokenClientDetector:
         self._client_works = False
 
     def record_end(self, user_error: str | None) -> None:
-        """Record that a call ended; ``user_error`` describes a bug in the client, or is ``None``."""
+        """Record that a call ended; ``user_error`` is a bug in the client, or is ``None``."""
         if user_error is None:
             self._client_works = True
         elif not self._client_works and len(self._user_errors) < FIRST_CALLS:

@@ -12,8 +12,8 @@ from typing import Any, Final, Protocol, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.base.mistakes import UserException, defined_at
 from hearsay.base.tasks import spawn
+from hearsay.base.user_errors import UserException, defined_at
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import (
@@ -30,18 +30,18 @@ from hearsay.histories.call import (
     fields_of,
     is_valid_answer_count,
 )
-from hearsay.histories.services import CONNECT_TIMEOUT_PREFIX, HANG_MIN_NS
+from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX, HANG_MIN_NS
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
-from hearsay.system_under_test.user_code.oddities import (
+from hearsay.system_under_test.user_code.threads import Job, UserThread
+from hearsay.system_under_test.user_code.unusual_values import (
     PLAIN_TYPES,
     SentKinds,
     UnusualKind,
     find_unusual,
 )
-from hearsay.system_under_test.user_code.threads import Job, UserThread
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape, intended_answer
 
 CLOSE_TIMEOUT_S: Final = 2.0
@@ -101,7 +101,7 @@ class GuardedClient(OperationClient):
         self._start_job: Callable[[Job], None] | None = None
         self._in_flight: Job | asyncio.Task[None] | None = None
         self._attributes: Mapping[str, object] = {}
-        """Those of the latest client: ``last_node`` needs them even after a refusal has closed it."""
+        """The latest client's attributes; ``last_node`` needs them even after it was closed."""
         self._class_last_node: object = None
 
     @property
@@ -114,7 +114,7 @@ class GuardedClient(OperationClient):
 
     @property
     def last_node(self) -> str:
-        """Return the node that got the last call: ``Client.last_node``, or else the connected node."""
+        """Return the node that got the last call: the client's ``asked``, or else its own node."""
         # This runs no code of the user, which could block.
         name = self._attributes.get("asked", self._class_last_node)
         return name if isinstance(name, str) and name in self._node.members else self._node.name
@@ -262,9 +262,9 @@ class RoutedClient(OperationClient):
             nodes: All nodes by their names, with the ports where clients reach them.
             is_serving: Returns whether clients may connect to a node now.
             choose_node: A callback that returns the name of the node for the next call.
-            pending_connections: A list that this process shares with its successors.  If a call times out
-                while connecting, its process is retired, but has sent nothing.  So it leaves its
-                connections here, and the next process goes on with them.
+            pending_connections: A list that this process shares with its successors.  If a call
+                times out while connecting, its process is retired, but has sent nothing.  So it
+                leaves its connections here, and the next process goes on with them.
         """
         self._pending_connections = pending_connections
         self._current_node = ""

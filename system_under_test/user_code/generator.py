@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
-from hearsay.base.mistakes import WatchdogThread, user_error_in, wrap_user_errors
+from hearsay.base.user_errors import WatchdogThread, user_error_in, wrap_user_errors
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.values import freeze_call
 from hearsay.workloads.base import Workload

@@ -18,16 +18,15 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from hearsay.base.mistakes import UserCodeFailed, UserException, defined_at, user_error_in
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
+from hearsay.base.user_errors import UserCodeFailed, UserException, defined_at, user_error_in
 from hearsay.histories.call import Ok, Outcome
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import Client, Command, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
-from hearsay.system_under_test.user_code.oddities import SentKinds
 from hearsay.system_under_test.user_code.threads import (
     Job,
     UserLoop,
@@ -35,6 +34,7 @@ from hearsay.system_under_test.user_code.threads import (
     run_inline,
     start_inline,
 )
+from hearsay.system_under_test.user_code.unusual_values import SentKinds
 from hearsay.workloads.shapes import Answers
 
 COMMAND_TIMEOUT_S: Final = 60.0
@@ -165,7 +165,10 @@ class GuardedSystem:
         await self._run_or_fail(self.system.bootstrap, nodes, timeout_s=SETUP_TIMEOUT_S)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
-        """Call the user's ``System.teardown``; if it fails, record that with ``report_user_error``."""
+        """Call the user's ``System.teardown``.
+
+        If it fails, record that with ``report_user_error``.
+        """
         try:
             await self._run_with_timeout(SETUP_TIMEOUT_S, self.system.teardown, nodes)
         except UserException as error:
@@ -234,7 +237,7 @@ class GuardedSystem:
         return None
 
     async def presumed_leader(self, nodes: Sequence[Node]) -> str:
-        """Return the leader's name, or "".  This is only for display, so no error is a mistake."""
+        """Return the leader's name, or "".  This is only for display, so no error is an error."""
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
                 answer = await self.run(self.method("leader"), nodes)
@@ -342,14 +345,17 @@ class GuardedSystem:
             self.report_user_error(problem)
 
     def report_user_error(self, problem: str) -> None:
-        """Record the first bug in the user's code, and pass it to the callback ``on_user_error``."""
+        """Record the first bug in the user's code, and pass it to ``on_user_error``."""
         if self.user_error is None:
             self.user_error = f"--system: {problem}"
             if self.on_user_error is not None:
                 self.on_user_error(self.user_error)
 
     def report_fatal_user_error(self, problem: str) -> None:
-        """Do as ``report_user_error`` for a method of a fault or of the polls; the run gets no verdict."""
+        """Do as ``report_user_error`` for a method of a fault or of the polls.
+
+        The run gets no verdict.
+        """
         self._is_error_fatal = True
         self.report_user_error(problem)
 

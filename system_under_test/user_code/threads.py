@@ -20,8 +20,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from hearsay.base.mistakes import UserException, blocked_at, is_internal_error, wrap_exception
 from hearsay.base.tasks import spawn
+from hearsay.base.user_errors import UserException, blocked_at, is_internal_error, wrap_exception
 from hearsay.base.wall_clock import monotonic_ns, pause
 from hearsay.system_under_test.hosts.host import Host, HostLoop, on_host, set_host
 from hearsay.system_under_test.user_code.mailbox import Mailbox
@@ -38,8 +38,8 @@ async def run_inline(function: Callable[..., Any], *arguments: object) -> Any:
     """Call ``function``, async or plain, in the running event loop, and return its answer.
 
     Raises:
-        UserException: The function raised any exception.  But if it is Hearsay's own, only errors of the
-            network count as the system's; the others pass unchanged.
+        UserException: The function raised any exception.  But if it is Hearsay's own, only errors
+            of the network count as the system's; the others pass unchanged.
     """
     try:
         answer = function(*arguments)
@@ -54,8 +54,8 @@ async def run_inline(function: Callable[..., Any], *arguments: object) -> Any:
 class Job:
     """One call of a user's function, on ``host``.
 
-    ``done`` gets what the function returned, or else a ``UserException``, and the ``monotonic_ns`` right
-    after that.  It is called in Hearsay's event loop, unless the job was cancelled.
+    ``done`` gets what the function returned, or else a ``UserException``, and the ``monotonic_ns``
+    right after that.  It is called in Hearsay's event loop, unless the job was cancelled.
     """
 
     function: Callable[..., Any]
@@ -132,7 +132,10 @@ class UserLoop:
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_closed = False
         self._tasks: set[asyncio.Task[None] | None] = set()
-        """The unfinished tasks.  The loop itself refers to them only weakly; see ``_cancel_all_tasks``."""
+        """The unfinished tasks.
+
+        The loop itself refers to them only weakly; see ``_cancel_all_tasks``.
+        """
         self._jobs = Mailbox(self._loop, self._begin)
         self._answers = Mailbox(asyncio.get_running_loop(), Job.complete)
         self._chain = WakeChain(self._answers.deliver)
@@ -148,7 +151,10 @@ class UserLoop:
         thread.start()
 
     def start_chained(self, thread: UserThread, job: Job) -> None:
-        """Do as ``start_in_thread`` for one of many calls; it is lost if ``thread`` closes first."""
+        """Do as ``start_in_thread`` for one of many calls.
+
+        It is lost if ``thread`` closes first.
+        """
         self._chain.add(partial(thread.submit, partial(self._call_chained, job)))
 
     async def wait_until_blocked(self) -> str:

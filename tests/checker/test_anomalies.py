@@ -4,7 +4,7 @@ import pytest
 
 from hearsay.checker.anomalies import _RULES, headline_of, rule_broken_by
 from hearsay.checker.consistency_models import RULES_OUT
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly
 
 

@@ -65,7 +65,7 @@ OUTCOMES: dict[str, Outcome] = {".": Ok(), "?": Indeterminate("timeout"), "f": F
 
 
 def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
-    """Judge a run with one letter a second: an outcome, or a bracket around a fault."""
+    """Check a run with one letter a second: an outcome, or a bracket around a fault."""
     events: list[Event] = [JournalHeader()]
     for second, letter in enumerate(narrative):
         time, op = Nanos(second * SECOND), sum(type(event) is Invoked for event in events)

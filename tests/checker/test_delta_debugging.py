@@ -1,4 +1,4 @@
-"""``ddmin`` finds the items that cause a failure; ``shrink_greedily`` greedily simplifies a value."""
+"""``ddmin`` finds the items that cause a failure; ``shrink_greedily`` simplifies a value."""
 
 from __future__ import annotations
 

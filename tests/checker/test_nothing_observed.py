@@ -1,4 +1,4 @@
-"""A history in which nothing was observed is never judged valid, by any checker.
+"""A history in which nothing was observed is never checked valid, by any checker.
 
 The tests go through all registered workloads, models and types of call, so new ones are covered
 automatically.
@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 
 import pytest
 
+from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import UnknownCall
@@ -37,9 +38,8 @@ from hearsay.histories.call import (
 from hearsay.histories.columns import SAMPLE_CALLS
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
-from hearsay.judging.check_spec import CheckOptions, check_spec_of
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
-from hearsay.workloads.peers import WORKLOAD_ALIASES
 from tests.ops import op_of
 
 CALLS = (
@@ -76,7 +76,7 @@ CHECKERS = dict(checkers())
 
 
 def judged(checker: Checker, exchanges: Iterable[tuple[Call, Outcome]]) -> Verdict:
-    """Judge these calls, made one after the other, each by its own process."""
+    """Check these calls, made one after the other, each by its own process."""
     history = History.of(
         op_of(number, number, call, outcome, (2 * number, 2 * number + 1))
         for number, (call, outcome) in enumerate(exchanges)

@@ -69,7 +69,7 @@ class Result:
     """How one run of a ``Trial`` ended.
 
     Attributes:
-        is_miss: True if it was judged, but did not show the violation.  Only then is another try
+        is_miss: True if it was checked, but did not show the violation.  Only then is another try
             fair: after an error, it would hide the error.
         seconds: The time of the run at which the violation showed; 0 if that is unknown.
         said: Its output, which names its seed and its directory.

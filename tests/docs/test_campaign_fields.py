@@ -14,7 +14,7 @@ from typing import Any, Literal, get_args, get_origin
 from msgspec import NODEFAULT, structs
 
 from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.known import KnownFailure
+from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.spec import FreshSeeds, Matrix, Spec, known_failures_of, read_spec
 from hearsay.runs.options import OPTIONS
 from tests.golden_files import GoldenFiles

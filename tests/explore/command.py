@@ -18,7 +18,7 @@ from hearsay.checker.verdict import Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.planted_bugs import style_verdict
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.verdict_file import exit_code_of, verdict_message

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.violations import Invariant
 from tests.explore.census import CensusNode
 from tests.explore.rest import Log
 

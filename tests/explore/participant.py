@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hearsay.base.names import MS, Nanos
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -37,7 +37,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
-from tests.directed.judging import ASSERTION
+from tests.directed.checking import ASSERTION
 from tests.explore.rest import (
     Number,
     Report,

@@ -18,7 +18,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import Message, Request
 from hearsay.system_under_test.gossip_raft.core.state import Role
 from tests.directed import describe
 from tests.directed.actor import Actor
-from tests.directed.judging import JudgedWorld, findings
+from tests.directed.checking import JudgedWorld, findings
 from tests.explore.census import CensusNode
 from tests.explore.invariants import broken_invariant
 from tests.explore.macro_step import MacroStep, Opening

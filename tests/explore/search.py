@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import Final, NamedTuple, TypeAlias
 
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.violations import Invariant
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from tests.directed.judging import LINEARIZABILITY
+from tests.directed.checking import LINEARIZABILITY
 from tests.explore.census import (
     CensusNode,
     rests_of,

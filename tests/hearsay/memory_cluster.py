@@ -18,6 +18,9 @@ from typing import assert_never
 
 from msgspec import structs
 
+from hearsay.analysis.check_spec import CONDITIONS
+from hearsay.analysis.requested_checkers import checkers_of
+from hearsay.analysis.stored_run import checks_of
 from hearsay.base.errors import BadInput
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.seeds import derive_rng
@@ -37,9 +40,6 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
-from hearsay.judging.analysis import checks_of
-from hearsay.judging.asked import checkers_of
-from hearsay.judging.check_spec import CONDITIONS
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.planning.driver_setup import journal_header, make_driver
 from hearsay.planning.resolve import resolve
@@ -74,11 +74,11 @@ FUNDS = 100
 
 
 DECIDED_FAST = tuple(condition for condition in CONDITIONS if condition != "sequential")
-"""The conditions for judging short runs: all but sequential consistency, which is too slow."""
+"""The conditions for checking short runs: all but sequential consistency, which is too slow."""
 
 
 class Defect(Enum):
-    """The mistake that a wrong cluster makes in some of its requests."""
+    """The error that a wrong cluster makes in some of its requests."""
 
     LOSES = auto()
     """A write request is answered in full, but the last of its commands is not executed."""

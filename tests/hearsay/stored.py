@@ -1,4 +1,4 @@
-"""Store simulated runs as ``hearsay simulate`` does, without judging them."""
+"""Store simulated runs as ``hearsay simulate`` does, without checking them."""
 
 from __future__ import annotations
 

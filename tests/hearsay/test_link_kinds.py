@@ -9,7 +9,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import Plan, simulate
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
 from hearsay.nemesis.kinds import faults_of, is_default_variant

@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
-from hearsay.campaign.conduct import delete_orphan_runs
+from hearsay.campaign.coordinator import delete_orphan_runs
 from hearsay.campaign.records import CampaignDirectory, CampaignResults
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.runs.index import FILE_NAME, VERDICTS, RunFilter

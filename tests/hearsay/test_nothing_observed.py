@@ -1,4 +1,4 @@
-"""A history without observations is never valid, whichever checker judges it.
+"""A history without observations is never valid, whichever checker checks it.
 
 The tests loop over all models, workloads and consistency conditions, and over the test names of
 other tools (such as lin-kv). So new ones are covered automatically.
@@ -14,13 +14,13 @@ from typing import Final
 import pytest
 
 from hearsay import check
+from hearsay.analysis.check_spec import CONDITIONS, CheckOptions
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.errors import HistoryError
-from hearsay.judging.check_spec import CONDITIONS, CheckOptions
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS
-from hearsay.workloads.peers import WORKLOAD_ALIASES
 from tests.sampling import deep_after
 
 pytestmark = pytest.mark.deep

@@ -24,7 +24,7 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, FaultBegan, Invoked

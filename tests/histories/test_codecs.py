@@ -29,10 +29,10 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.formats.codec import Codec, CodecError, Decoded, DecodedOp, LeftOut
-from hearsay.histories.formats.codecs.any import NilIsAbsent
 from hearsay.histories.formats.codecs.banks import BankCodec
 from hearsay.histories.formats.codecs.containers import ListCodec, QueueCodec, SetCodec
 from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
+from hearsay.histories.formats.codecs.detect import NilIsAbsent
 from hearsay.histories.formats.codecs.echoes import EchoCodec
 from hearsay.histories.formats.codecs.logs import KafkaCodec
 from hearsay.histories.formats.codecs.orders import PresenceCodec, SubkeyCodec

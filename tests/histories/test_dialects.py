@@ -13,7 +13,7 @@ from hearsay.histories.errors import MalformedHistory
 
 
 def word_for(folder: Path, calls: str, **options: Any) -> str:
-    """Judge calls such as "write 1 ok 7; read nil info nil", which one process makes in turn."""
+    """Check calls such as "write 1 ok 7; read nil info nil", which one process makes in turn."""
     lines = []
     for call in calls.split("; "):
         ended = next(end for end in ("ok", "info", "fail") if f" {end} " in call)

@@ -11,12 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats import source
+from hearsay.histories.formats import text_file
 from hearsay.histories.formats.codecs.base import to_edn
+from hearsay.histories.formats.edn import DEPTH_MAX, EdnSyntaxError, parse_values, scan_spans
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.record_file import RecordFile
-from hearsay.histories.formats.source import Location, TextFile
-from hearsay.histories.formats.syntax.edn import DEPTH_MAX, EdnSyntaxError, parse_values, scan_spans
+from hearsay.histories.formats.text_file import Location, TextFile
 
 SCALARS = (
     st.none()
@@ -135,7 +135,7 @@ ENTRIES = """\
 def test_a_file_is_read_piece_by_piece_with_the_same_places(
     piece: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(source, "BLOCK_BYTES", piece)
+    monkeypatch.setattr(text_file, "BLOCK_BYTES", piece)
     path = tmp_path / "history.edn"
     path.write_text(ENTRIES, encoding="utf-8-sig")
     documents = RecordFile(TextFile(path))
@@ -152,8 +152,8 @@ def test_a_file_is_read_piece_by_piece_with_the_same_places(
 def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.histories.formats.source.VALUE_CHARS_MAX", 1000)
-    monkeypatch.setattr(source, "BLOCK_BYTES", 100)
+    monkeypatch.setattr("hearsay.histories.formats.text_file.VALUE_CHARS_MAX", 1000)
+    monkeypatch.setattr(text_file, "BLOCK_BYTES", 100)
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)
     with pytest.raises(MalformedHistory, match=r"line 2, column 1: a value is longer than 1,000"):

@@ -1,4 +1,4 @@
-"""The export of a run, read back, is judged as its journal is."""
+"""The export of a run, read back, is checked as its journal is."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 from msgspec import structs
 
+from hearsay.analysis.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
+from hearsay.analysis.checks import run_checker
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.cli.inspecting.export import export_target
@@ -18,8 +20,6 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.read import ParsedHistory, read_header, read_history
 from hearsay.histories.journal import encode_event
-from hearsay.judging.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
-from hearsay.judging.judge import run_checker
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS

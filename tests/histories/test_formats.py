@@ -21,7 +21,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.cluster.event import Invoked
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
-from hearsay.histories.formats import read, source
+from hearsay.histories.formats import read, text_file
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, MIXED_TXNS, REGISTER_TXNS
@@ -126,7 +126,7 @@ def test_every_file_may_be_compressed(name: str, tmp_path: Path) -> None:
 def test_archive_that_unpacks_to_a_huge_file_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(source, "_RATIO_EXEMPT_BYTES", 2**22)
+    monkeypatch.setattr(text_file, "_RATIO_EXEMPT_BYTES", 2**22)
     bomb = tmp_path / "history.edn.gz"
     bomb.write_bytes(gzip.compress(b" " * 2**24))
     with pytest.raises(MalformedHistory, match="unpacks to over 200 times its size"):

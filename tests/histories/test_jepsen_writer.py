@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from hearsay.analysis.checks import run_checker
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
@@ -15,7 +16,6 @@ from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import ParsedHistory, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
-from hearsay.judging.judge import run_checker
 from hearsay.workloads.catalogue import all_checkers, workload
 from tests.ops import op_of
 

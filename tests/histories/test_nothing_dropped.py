@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checks import run_checker
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import combine
 from hearsay.histories.errors import MalformedHistory
@@ -24,8 +26,6 @@ from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCode
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
 from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
 from hearsay.histories.formats.read import read_history
-from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.judge import run_checker
 from hearsay.runs.verdict_file import verdict_name
 
 Call = tuple[str, Any, Any]
@@ -253,7 +253,7 @@ def test_no_surprise_in_a_description_goes_unnoticed(
 
 
 def verdict_of(path: Path, requested: str, **rename: str) -> str:
-    """Judge a file by "MODEL", or by "--workload NAME [INITIAL [OPTION]]"."""
+    """Check a file by "MODEL", or by "--workload NAME [INITIAL [OPTION]]"."""
     name, *rest = requested.split()
     options = CheckOptions(model=name)
     if name == "--workload":
@@ -437,7 +437,7 @@ def test_op_codes_are_renamed_before_they_are_read(rename: dict[str, str], tmp_p
 @pytest.mark.deep
 @pytest.mark.parametrize(("expected", "old"), [("valid", -1), ("invalid", 599)])
 def test_a_refused_cas_counts_in_a_long_history(expected: str, old: int, tmp_path: Path) -> None:
-    # Long histories go to the algorithms for registers, which cannot judge such an answer.
+    # Long histories go to the algorithms for registers, which cannot check such an answer.
     calls: list[Call] = [("put", {"Value": value}, {}) for value in range(600)]
     calls += [("cas", {"Old": old, "New": 0}, False), ("get", {}, 599)]
     (path := tmp_path / "operations.json").write_text(json.dumps(porcupines(calls)))

@@ -9,12 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Append, Dequeue, Enqueue, Read, Txn, Write
+from hearsay.histories.formats.assembly import NO_ORDER_NOTE, ORPHAN_COMPLETIONS, assemble
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.codecs.containers import QueueCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.operations import NO_ORDER_NOTE, ORPHAN_COMPLETIONS, assemble
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 

@@ -28,7 +28,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHe
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
-from hearsay.histories.formats.exported import export
+from hearsay.histories.formats.edn_export import export
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import decode_event, encode_event

@@ -24,6 +24,7 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
@@ -46,7 +47,6 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
     Throttle,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.links.conditions import (
     Condition,

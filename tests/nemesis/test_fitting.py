@@ -9,13 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos, NodeId
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.network import Bridge, Isolate, MajoritiesRing, OneWay
-from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import inject
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.schedule import (
     Schedule,
     TimedFault,

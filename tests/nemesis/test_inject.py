@@ -7,9 +7,11 @@ import pytest
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import ImpossibleShape, UnknownNode
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     Bridge,
     DropReplies,
@@ -28,7 +30,6 @@ from hearsay.nemesis.faults.network import (
     Sieve,
     SlowLinks,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
 from hearsay.nemesis.links.conditions import (
@@ -39,7 +40,6 @@ from hearsay.nemesis.links.conditions import (
     RpcFaultKind,
     Slow,
 )
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from tests.fake_system import FakeSystem, node_names
 

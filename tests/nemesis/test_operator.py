@@ -15,15 +15,15 @@ from typing import Any
 import pytest
 
 from hearsay import Client, Controlled, Evidence, Node, Reconfigurable, Replicated, System, fault
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import operator
 from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.network import FlappingPartition, Isolate
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
 from hearsay.nemesis.target import All, Named, Role

@@ -6,13 +6,13 @@ import random
 
 import pytest
 
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NoTarget
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.network import Isolate
-from hearsay.nemesis.faults.operator import RemoveNode
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import InjectedFault, inject, undo
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named
 from tests.fake_system import FakeSystem, node_names
 

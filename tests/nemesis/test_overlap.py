@@ -17,14 +17,14 @@ from hearsay import Node, Reconfigurable
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.seeds import derive_rng
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskSlow, PowerLoss
-from hearsay.nemesis.faults.operator import RemoveNode
+from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import Named
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,

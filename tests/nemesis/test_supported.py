@@ -11,16 +11,16 @@ import pytest
 from hearsay import Files, Node, System, fault
 from hearsay.base.errors import BadInput
 from hearsay.base.names import SECOND, Nanos
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.nemesis import schedule, supported, toml_schedule
 from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import faults_of
-from hearsay.nemesis.parts import Capability
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.supported import Mechanism, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role

@@ -5,8 +5,8 @@ import pytest
 from hearsay.base.names import MS, Nanos, NodeId
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
+from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay, SlowLinks
-from hearsay.nemesis.faults.operator import TransferLeadership
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at

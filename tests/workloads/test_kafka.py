@@ -29,7 +29,7 @@ from hearsay.histories.call import (
     Value,
     answered_steps,
 )
-from hearsay.histories.formats.exported import export
+from hearsay.histories.formats.edn_export import export
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields

@@ -12,14 +12,14 @@ from typing import Final
 import pytest
 
 from hearsay import check
+from hearsay.analysis.checks import run_checker
 from hearsay.base.names import SECOND
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.judging.judge import run_checker
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import CORRECT, Plan, SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
 from hearsay.planning.faults import plan_faults
@@ -37,7 +37,7 @@ from tests.sampling import deep_after
 pytestmark = pytest.mark.deep
 
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
-"""The checkers that need the nodes' traces, and so cannot judge a journal alone."""
+"""The checkers that need the nodes' traces, and so cannot check a journal alone."""
 SEEDS: Final = range(2, 14)
 """The seeds to try before a bug counts as missed; the first seed finds nearly all bugs."""
 
@@ -140,7 +140,7 @@ def test_a_correct_cluster_passes_whatever_is_asked_of_it_and_goes_wrong(
     assert any(isinstance(event, FaultBegan) for event in simulated.events)
     for name, verdict in simulated.verdicts(Budget()).items():
         # A run this short may end before its fault finds anything to break, and an outage may
-        # leave no answer to judge. Neither is the cluster's fault.
+        # leave no answer to check. Neither is the cluster's fault.
         may_lack = kind == "kill:all" or name in {"faults", "vacuity"}
         lacking = {Cause.NO_EFFECT, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS}
         nothing = isinstance(verdict, Inconclusive) and verdict.cause in lacking

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.analysis.checks import run_checker
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.stable_latency import stable_latencies
@@ -17,7 +18,6 @@ from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import pair_events
-from hearsay.judging.judge import run_checker
 from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
@@ -62,7 +62,7 @@ def test_counters_get_maelstroms_calls(workload: str, least: int, reads: float) 
 
 
 def judged(workload: str, *lines: str) -> Verdict:
-    """Judge a run whose final reads begin at 100; process p asks the node np."""
+    """Check a run whose final reads begin at 100; process p asks the node np."""
     parsed = parse_history("\n".join(lines))
     ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
     history = replace(parsed, ops=ops, last_reads_from=Nanos(100))

@@ -125,7 +125,7 @@ def hunt(
     Args:
         number: Chooses the seeds; each hunt for the same bug has a different number.
         spent: Returns the CPU seconds that this process has used so far.
-        judging: Returns the budget of the checkers for one run.
+        checking: Returns the budget of the checkers for one run.
         explorer: Chooses the runs.
     """
     mutant = None if bug == CORRECT else CATALOGUE[bug]

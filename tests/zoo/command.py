@@ -20,7 +20,7 @@ from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import cpu_deadline_after, cpu_seconds
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.exploration.explorers import explorer_of, unchanged
 from hearsay.lab.shrinking.regression import (
@@ -29,10 +29,10 @@ from hearsay.lab.shrinking.regression import (
     write_regression,
 )
 from hearsay.runs.limits import unknown_bug_message
-from hearsay.runs.workers import imap_unordered
+from hearsay.runs.pool import imap_unordered
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
-from tests.directed.judging import judge_schedule
+from tests.directed.checking import judge_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.library.run import make_run
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
@@ -39,7 +39,7 @@ def hunt_live(
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
     Return the rows of the table and an exit code. The code is ``INVALID`` if a hunt missed its bug
-    or a control run without any bug was judged invalid, and ``VALID`` otherwise. Bugs that need a
+    or a control run without any bug was checked invalid, and ``VALID`` otherwise. Bugs that need a
     simulated run are not hunted. Raises the same errors as ``run_live``.
     """
     rows: list[LiveRow] = []

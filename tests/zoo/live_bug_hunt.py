@@ -20,7 +20,9 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
-    Need.FAULT_FREE_PERIOD: "needs checks of time limits, and the timing of live runs is too noisy for that",
+    Need.FAULT_FREE_PERIOD: (
+        "needs checks of time limits, and the timing of live runs is too noisy for that"
+    ),
     Need.DELAY: "needs messages delayed for a whole election",
     Need.STRAGGLING: "needs messages delayed for several elections",
     Need.COMPACTION: "needs more frequent snapshots than live nodes take",

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.directed.judging import JudgedWorld, judge_schedule
+from tests.directed.checking import JudgedWorld, judge_schedule
 from tests.directed.transcript import replay
 from tests.golden_files import GoldenFiles
 from tests.zoo.command import TRANSCRIPTS

@@ -3,7 +3,7 @@
 A part proves something only if it is *closed*: it contains the dependencies of each of its
 operations.  Then any linearization of the whole, restricted to the part, is a linearization of the
 part; so if the part has none, the whole has none.  An operation's dependencies are the operations
-that it cannot be judged without, and they vary with the model:
+that it cannot be checked without, and they vary with the model:
 
 1. Values (``ValueModel``): the operations that may have installed the value it needs.
 2. Elements (``ElementModel``): the operations that added and removed the elements in its answer.
@@ -172,7 +172,7 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
 @dataclass(slots=True)
 class _Writers:
-    """The ops that write a given value, grouped by outcome: ok, unknown (``indeterminate``), failed.
+    """The ops that write a given value, grouped by outcome: ok, indeterminate, failed.
 
     Each group lists (position, op) pairs in order of invocation.
     """

@@ -18,6 +18,7 @@ from hearsay.checker.model import ElementModel
 from hearsay.checker.models.store import describe_identity
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
+from hearsay.histories.formatting import format_times
 from hearsay.histories.notation import (
     TimeFormatter,
     describe_call,
@@ -26,7 +27,6 @@ from hearsay.histories.notation import (
     time_formatter_for,
 )
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.quantities import format_times
 from hearsay.histories.values import strict_equal, value_key
 
 _GAP_READS_MIN: Final = 3

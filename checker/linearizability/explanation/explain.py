@@ -23,14 +23,14 @@ from hearsay.checker.linearizability.explanation.elements import (
 )
 from hearsay.checker.linearizability.explanation.locks import explain_two_holders
 from hearsay.checker.linearizability.explanation.long_reads import explain_long_read
-from hearsay.checker.linearizability.explanation.minimal import (
+from hearsay.checker.linearizability.explanation.old_values import explain_old_value
+from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
+from hearsay.checker.linearizability.explanation.shrink import (
     NOT_MINIMAL,
     Reduced,
     shrink_excerpt,
     shrink_history,
 )
-from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
-from hearsay.checker.linearizability.explanation.reads import explain_old_value
 from hearsay.checker.linearizability.explanation.texts import explain_stale_text
 from hearsay.checker.linearizability.explanation.values import (
     describe_sources,
@@ -200,7 +200,8 @@ def explain_loss(miss: symptoms.MissedWrite) -> Anomaly:
     ops = (miss.write, miss.answer)
     describer = OpDescriber(time_formatter_for(ops))
     description = (
-        f"{describer.timed_action(miss.answer)}, although {describer.noun_phrase(miss.write)} had taken effect before a"
+        f"{describer.timed_action(miss.answer)},"
+        f" although {describer.noun_phrase(miss.write)} had taken effect before a"
         " node went down; nobody saw that write again"
     )
     brief = f"{describer.brief_action(miss.answer)} after {describer.past_action(miss.write)}"
@@ -387,7 +388,7 @@ class _Explainer:
         )
 
     def _impossible_answer(self, description: str, model: Model[State]) -> Explanation:
-        """Return ``description`` as an explanation with the generic headline "Impossible answer"."""
+        """Return ``description`` as an explanation with the headline "Impossible answer"."""
         op = self.counterexample.op
         # If a register's value has a proper origin, it can only be wrong by being too old.
         symptom = (
@@ -407,7 +408,7 @@ class _Explainer:
             return None
         # Imported late, as it imports numba, which most explanations do not need.
         from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
-        from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
+        from hearsay.checker.linearizability.near_linear.dispatch import dispatch  # noqa: PLC0415
 
         answer = dispatch(History(tuple(self.evidence)).columns(), *stock_model)
         if not isinstance(answer, PatternCounterexample):
@@ -435,13 +436,14 @@ class _Explainer:
         before = ", from any starting state," if self.is_excerpt else ""
         shown = f"the {count} operations shown" if count > 1 else "what happened"
         return (
-            f"no order of {shown}{before} explains {_optional_that(op)}{OpDescriber(self.clock).action(op)} between "
+            f"no order of {shown}{before} explains"
+            f" {_optional_that(op)}{OpDescriber(self.clock).action(op)} between "
             f"{self.clock(op.invoked)} and {self.clock(op.completed)}{possible}{sources}"
         )
 
 
 def _optional_that(op: Op) -> str:
-    """Return "that " if grammar needs it between "explains" and ``OpDescriber.action(op)``, else ""."""
+    """Return "that " if grammar needs it between "explains" and the action of ``op``, else ""."""
     is_empty = isinstance(op.call, Dequeue) and op.outcome == Ok()
     return (
         "that " if is_empty or isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""

@@ -153,8 +153,8 @@ def explain_failed(
     """Explain that an op saw a value that only the ``failed`` operations can have written.
 
     For example: "process 4 read 7 at 1.2 s, but the only write of that value was reported as
-    failed: process 2's write of 7 at 1.1 s". The argument ``observation`` is the part before the comma, and
-    ``brief`` is its short form for the headline ("process 4 read 7").
+    failed: process 2's write of 7 at 1.1 s". The argument ``observation`` is the part before the
+    comma, and ``brief`` is its short form for the headline ("process 4 read 7").
     """
     first = failed[0]
     assert isinstance(first.outcome, Failed), "callers pass only failed operations"
@@ -163,7 +163,8 @@ def explain_failed(
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
     return Explanation(
         FAILED_WRITE,
-        f"{observation}, but {which} of that value was reported as failed{such} {describer.noun_phrase(first)} at"
+        f"{observation}, but {which} of that value was reported as"
+        f" failed{such} {describer.noun_phrase(first)} at"
         f" {describer.clock(first.invoked)}{reason}",
         "Failed write took effect",
         f"{brief}, although {describer.noun_phrase(first)} had failed",

@@ -24,12 +24,13 @@ from hearsay.checker.linearizability.explanation.explain import (
     order_of,
     prefix_lines,
 )
-from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL
+from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
 from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.formatting import format_count, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
     describe_call,
@@ -38,7 +39,6 @@ from hearsay.histories.notation import (
     time_formatter_for,
 )
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
-from hearsay.histories.quantities import format_count, natural_key
 
 _INDETERMINATE: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000

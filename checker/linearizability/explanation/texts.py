@@ -61,7 +61,8 @@ def explain_stale_text(
             missed = f"{describe_value(piece)}, which process {change.process} had {verb}"
             explanation = Explanation(
                 symptoms.STALE_READ,
-                f"{OpDescriber(clock).timed_action(read)} and missed {missed}; that change had finished at"
+                f"{OpDescriber(clock).timed_action(read)} and missed {missed};"
+                " that change had finished at"
                 f" {clock(change.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Stale read",

@@ -22,9 +22,9 @@ from hearsay.checker.linearizability.explanation.phrases import (
 from hearsay.checker.linearizability.explanation.zones import Zone, conflicting_zones
 from hearsay.checker.model import ValueModel
 from hearsay.histories.call import Failed, Ok, Read
+from hearsay.histories.formatting import format_times
 from hearsay.histories.notation import TimeFormatter, time_formatter_for
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes
-from hearsay.histories.quantities import format_times
 
 _SOURCES_SHOWN: Final = 4
 
@@ -141,7 +141,8 @@ class _ValueExplainer:
             return None
         return Explanation(
             symptoms.FROM_THE_FUTURE,
-            f"{self.describer.timed_action(op)}, before anyone wrote that value: {self.describer.noun_phrase(first)} "
+            f"{self.describer.timed_action(op)}, before anyone wrote that value:"
+            f" {self.describer.noun_phrase(first)} "
             f"began only at {self.clock(first.invoked)}",
             "Read from the future",
             f"{self.describer.brief_action(op)} before anyone wrote it",
@@ -164,7 +165,8 @@ class _ValueExplainer:
             if any(source.invoked > op.completed for source in sources):
                 again += " until later"
             finished = (
-                f"{self.describer.timed_action(op)}, although {self.describer.noun_phrase(other)} had finished at "
+                f"{self.describer.timed_action(op)},"
+                f" although {self.describer.noun_phrase(other)} had finished at "
                 f"{self.clock(other.completed)}, before the {call_noun(op.call)} began, and {again}"
             )
             name = "Stale read"
@@ -191,9 +193,11 @@ class _ValueExplainer:
             ):
                 return Explanation(
                     symptoms.LOST_WRITE,
-                    f"{self.describer.timed_action(op)}, although {self.describer.noun_phrase(other)} had finished at "
+                    f"{self.describer.timed_action(op)},"
+                    f" although {self.describer.noun_phrase(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {call_noun(op.call)} began: "
-                    f"the value can only have come from {self.describer.noun_phrase(sources[0])}, and "
+                    "the value can only have come from"
+                    f" {self.describer.noun_phrase(sources[0])}, and "
                     f"process {other.process} had already replaced it",
                     "Stale read",
                     self._stale_headline(op, other),
@@ -242,7 +246,8 @@ class _ValueExplainer:
         begun = (
             "the start"
             if one.first is None
-            else f"{self.clock(one.latest_start)}, when {self.describer.noun_phrase(one.first)} had finished,"
+            else f"{self.clock(one.latest_start)},"
+            f" when {self.describer.noun_phrase(one.first)} had finished,"
         )
         until = f"{self.clock(one.earliest_end)}, when {self.describer.noun_phrase(one.last)} began"
         after = (
@@ -251,7 +256,8 @@ class _ValueExplainer:
         before = (
             f"the register began with {other_values}"
             if other.first is None
-            else f"{self.describer.noun_phrase(other.first)} had finished at {self.clock(other.latest_start)}"
+            else f"{self.describer.noun_phrase(other.first)} had finished"
+            f" at {self.clock(other.latest_start)}"
         )
         return Explanation(
             symptoms.LOST_WRITE,

@@ -40,9 +40,9 @@ class PatternCounterexample(NotLinearizable):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rows:
-    """The operations of a history as arrays for kernels, sorted by key and then by invocation.
+    """The operations of a history as arrays for JIT functions, sorted by key and invocation.
 
-    All arrays are int64, contiguous and writable, so that numba compiles each kernel for one
+    All arrays are int64, contiguous and writable, so that numba compiles each JIT function for one
     signature only.
 
     Attributes:

@@ -1,8 +1,8 @@
 """Compute when each item must have been in its queue, stack or priority queue.
 
-The algorithms for all three containers share these kernels. They match each item's *put* (enqueue)
-with its *take* (dequeue), so items must have distinct values. The result is an array named
-``items``, with one column per item; its six rows are described at ``PUT``.
+The algorithms for all three containers share these JIT functions. They match each item's *put*
+(enqueue) with its *take* (dequeue), so items must have distinct values. The result is an array
+named ``items``, with one column per item; its six rows are described at ``PUT``.
 
 Example: 7 is put in during [0, 10] and taken during [4, 6]. The put took effect by time 6, since
 the take had ended by then, and 7 was taken no earlier than time 4. As 4 is earlier than 6,
@@ -17,8 +17,8 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import argsort
+from hearsay.checker.jit.decorators import jit
+from hearsay.checker.jit.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -56,9 +56,10 @@ FOREVER if the item was never taken.
 ) = range(10)
 """The result codes of checking one queue, stack or priority queue.
 
-FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided; ``UNDECIDED_REASONS``
-says why. The others are violations: see ``HINTS``, and for ORDER (items left in the wrong order),
-EMPTY (wrongly found empty) and UNTAKEN (an item was skipped), the module of each data type.
+FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided;
+``UNDECIDED_REASONS`` says why. The others are violations: see ``HINTS``, and for ORDER (items left
+in the wrong order), EMPTY (wrongly found empty) and UNTAKEN (an item was skipped), the module of
+each data type.
 """
 
 UNDECIDED_REASONS: Final = {
@@ -84,13 +85,14 @@ def match_items(  # type: ignore[no-untyped-def]
     """Match each enqueue (put) in the rows ``low:high`` with the dequeue (take) of the same item.
 
     Fill ``items`` in the order of the puts, ``empty_takes`` with the takes that found nothing, and
-    ``indeterminate_takes`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
-    took, since they need not have happened. ``putter`` and ``taker`` are scratch arrays indexed by
-    value; they must be filled with -1, and are reset to -1 afterwards.
+    ``indeterminate_takes`` with the indeterminate takes. Leave out indeterminate puts of items that
+    nobody took, since they need not have happened. ``putter`` and ``taker`` are scratch arrays
+    indexed by value; they must be filled with -1, and are reset to -1 afterwards.
 
     Returns:
-        A code, and the numbers of entries filled in ``items``, ``empty_takes`` and ``indeterminate_takes``. The code
-        is ``VALID`` or a key of ``UNDECIDED_REASONS`` or ``HINTS``. The ops at fault are written to ``culprits``.
+        A code, and the numbers of entries filled in ``items``, ``empty_takes`` and
+        ``indeterminate_takes``. The code is ``VALID`` or a key of ``UNDECIDED_REASONS`` or
+        ``HINTS``. The ops at fault are written to ``culprits``.
     """
     code = VALID
     item_count = 0
@@ -239,10 +241,10 @@ def answer_from_code(
     violation: Callable[[int, list[int]], PatternCounterexample],
     witness: Callable[[], Int64s],
 ) -> Answer[PatternCounterexample]:
-    """Convert a kernel's result code for one key to an ``Answer``.
+    """Convert a JIT function's result code for one key to an ``Answer``.
 
     Args:
-        code: The code that the kernel returned.
+        code: The code that the JIT function returned.
         core: The indices of the ops that contradict each other, padded with -1.
         hints: Maps the violation codes of the caller's own algorithm to their messages.
         violation: Builds the ``PatternCounterexample`` for those codes, from ``code`` and the
@@ -261,7 +263,7 @@ def answer_from_code(
 
 
 def empty_times(rows: Rows, items: Int64s, empty_takes: list[int]) -> Int64s:
-    """Return the first moment in each dequeue of ``empty_takes`` at which the queue may be empty."""
+    """Return the first time in each dequeue of ``empty_takes`` at which the queue may be empty."""
     bounds = np.empty((2, items.shape[1]), dtype=np.int64)
     count = nonempty_intervals(items, items.shape[1], bounds)
     return np.array(

@@ -14,7 +14,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
+from hearsay.checker.jit.decorators import jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -47,7 +47,9 @@ _REASONS: Final = {
 _HINTS: Final = {
     _UNWRITTEN: "an element was read more often than it was appended",
     _DIVERGED: "neither of the two lists is a prefix of the other",
-    _WRONG_ORDER: "one operation ended before the other began, but the list implies the opposite order",
+    _WRONG_ORDER: (
+        "one operation ended before the other began, but the list implies the opposite order"
+    ),
     _LOST: "the read lacks an element whose append had ended before the read began",
 }
 
@@ -74,8 +76,8 @@ def list_positions(rows: Rows) -> Int64s:
     """Return each row's place in the longest list that was read from its key, shape (n,).
 
     The place of an append is the index of its element; that of a read is the length read. It is
-    ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``INCOMPATIBLE`` for a
-    read that is not a prefix of the longest.
+    ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``INCOMPATIBLE``
+    for a read that is not a prefix of the longest.
 
     These numbers are all that the algorithm needs to know about the lists. So a streaming caller
     need keep only them and the longest list of each key.
@@ -236,8 +238,8 @@ def _decide_key(low, high, kind, outcome, invoked, completed, pos, culprits):  #
         culprits[0], culprits[1] = incompatible, longest
         return _DIVERGED
     length = pos[longest] if longest >= 0 else 0
-    # ``appender`` is the append of the element at each position; ``earliest`` and ``latest`` are, for
-    # each length, the read that was completed first and the one that was invoked last.
+    # ``appender`` is the append of the element at each position; ``earliest`` and ``latest`` are,
+    # for each length, the read that was completed first and the one that was invoked last.
     appender = np.full(length + 1, -1, dtype=np.int64)
     earliest = np.full(length + 1, -1, dtype=np.int64)
     latest = np.full(length + 1, -1, dtype=np.int64)

@@ -16,8 +16,8 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import inner_jit, jit
-from hearsay.checker.kernels.sorting import argsort
+from hearsay.checker.jit.decorators import inner_jit, jit
+from hearsay.checker.jit.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -44,7 +44,9 @@ _ACQUIRE, _RELEASE = range(2)
 _REASONS: Final = {
     _UNSUPPORTED: "the history has an operation that this lock model does not support",
     _OVERLAP: "an owner had two calls in flight at the same time",
-    _INDETERMINATE: "cannot order the calls of a lock owner that went on after an indeterminate call",
+    _INDETERMINATE: (
+        "cannot order the calls of a lock owner that went on after an indeterminate call"
+    ),
     _TIED: "cannot order fencing tokens whose acquisitions completed at the same moment",
 }
 _HINTS: Final = {
@@ -55,7 +57,10 @@ _HINTS: Final = {
 
 
 class LockKind(Enum):
-    """The kind of a lock. Kernels receive its integer ``value`` as their argument ``lock``."""
+    """The kind of a lock.
+
+    JIT functions receive its integer ``value`` as their argument ``lock``.
+    """
 
     PERMITS = 0
     """A semaphore: there are a number of permits, of which an owner may hold several."""
@@ -240,11 +245,11 @@ def _check_owners(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, process, owner, requested, lock,
     latest, held, culprits, effect_time, delta,
 ):  # fmt: skip
-    """Go through each owner's calls, and choose the time at which each takes effect (``effect_time``).
+    """Go through each owner's calls, and choose when each takes effect (``effect_time``).
 
     ``delta`` receives each call's effect on the number of permits held; a mutex has one permit.
-    Return ``_VALID``, ``_NOT_HELD`` if an owner released what it did not hold, or another code if this
-    algorithm cannot judge the history.
+    Return ``_VALID``, ``_NOT_HELD`` if an owner released what it did not hold, or another code if
+    this algorithm cannot check the history.
     """
     for i in range(low, high):
         effect_time[i] = _NEVER
@@ -287,9 +292,9 @@ def _check_permits(low, high, kind, token, lock, permits, culprits, effect_time,
     """Check that the number of held permits never exceeds ``permits``, and fencing tokens grow.
 
     Op i takes effect at the time ``effect_time[i]``, and adds ``delta[i]`` to that number. Return
-    ``_VALID``, a violation (``_TOO_MANY_HOLDERS``: too many held; ``_STALE_TOKEN``: a token did not grow), or a
-    reason to give up (``_UNSUPPORTED``: a token is no integer; ``_TIED``: two acquires are
-    simultaneous).
+    ``_VALID``, a violation (``_TOO_MANY_HOLDERS``: too many held; ``_STALE_TOKEN``: a token did not
+    grow), or a reason to give up (``_UNSUPPORTED``: a token is no integer; ``_TIED``: two acquires
+    are simultaneous).
     """
     order = np.empty(high - low, dtype=np.int64)
     count = 0

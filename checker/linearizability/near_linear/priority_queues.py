@@ -20,8 +20,8 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import argsort, lower_bound, unique
+from hearsay.checker.jit.decorators import jit
+from hearsay.checker.jit.sorting import argsort, lower_bound, unique
 from hearsay.checker.linearizability.answer import Answer, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     PatternCounterexample,
@@ -49,7 +49,7 @@ from hearsay.checker.linearizability.near_linear.items import (
     nonempty_evidence,
     ops_of,
 )
-from hearsay.checker.linearizability.near_linear.trees import find_root
+from hearsay.checker.linearizability.near_linear.segment_trees import find_root
 from hearsay.histories.call import Value
 from hearsay.histories.columns import Int64s
 

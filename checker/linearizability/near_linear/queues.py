@@ -19,8 +19,8 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import argsort
+from hearsay.checker.jit.decorators import jit
+from hearsay.checker.jit.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer
 from hearsay.checker.linearizability.near_linear.base import (
     MIN_TIME,
@@ -192,7 +192,8 @@ def _assign_indeterminate_takes(rows: Rows, key: int) -> tuple[Int64s, list[int]
 def _assignment_fits(rows: Rows, key: int) -> bool:
     """Guess which items the indeterminate dequeues took; return whether that explains all answers.
 
-    ``_assign_indeterminate_takes`` makes the guess. False does not prove a violation, since another guess may work.
+    ``_assign_indeterminate_takes`` makes the guess. False does not prove a violation, since another
+    guess may work.
     """
     items, empty_takes, indeterminate_takes = _assign_indeterminate_takes(rows, key)
     item_count = items.shape[1]
@@ -279,7 +280,7 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _check_fifo(items, item_count, culprits):  # type: ignore[no-untyped-def]
-    """Return the violation ``WRONG_ORDER`` if an item overtook another in the queue, else ``VALID``."""
+    """Return ``WRONG_ORDER`` if an item overtook another in the queue, else ``VALID``."""
     order = argsort(items[PUT_BY, :item_count])
     i, last = 0, -1
     for item in range(item_count):

@@ -19,7 +19,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import inner_jit, jit
+from hearsay.checker.jit.decorators import inner_jit, jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.bad_patterns import find_bad_pattern
 from hearsay.checker.linearizability.near_linear.base import (
@@ -36,7 +36,7 @@ from hearsay.histories.columns import Int64s
 
 _READ, _WRITE, _CAS = range(3)
 
-# Codes for what the kernel found on a key.
+# Codes for what the JIT function found on a key.
 (
     _VALID,
     _UNWRITTEN,
@@ -58,7 +58,9 @@ _HINTS: Final = {
     _UNWRITTEN: "nothing wrote the value that was seen",
     _DOUBLE_CAS: "both compare-and-sets replaced the same value, which was written only once",
     _CYCLE: "these compare-and-sets form a cycle: each needs the value that another one wrote",
-    _CHAIN_ORDER: "the second operation ended before the first began, but the values imply the opposite",
+    _CHAIN_ORDER: (
+        "the second operation ended before the first began, but the values imply the opposite"
+    ),
     _ZONE_CONFLICT: "each of the two values would have to come before the other",
 }
 
@@ -116,8 +118,9 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
 def _is_ambiguous(rows: Rows, kind: Int64s, initial_id: int) -> bool:
     """Return whether some op saw a value that may have been written more than once.
 
-    The kernel ``_decide`` also detects this, but checking here first can spare us compiling it.
-    Return False if the history has an unsupported operation or answer, which the kernel reports.
+    The JIT function ``_decide`` also detects this, but checking here first can spare us compiling
+    it. Return False if the history has an unsupported operation or answer, which the JIT function
+    reports.
     """
     is_reader = (rows.outcome == OK) & (kind != _WRITE)
     if (kind < 0).any() or (rows.result[is_reader] < 0).any():
@@ -225,10 +228,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 
 # The rows of ``scratch``, which has a column for each value. They hold an op that saw the value
-# (_SEEN), the op that installed it (_WRITER), the number of such ops minus one (_EXTRA_WRITERS), the op
-# that replaced it (_REPLACER), its first read to complete (_EARLIEST) and its last read to be invoked
-# (_LATEST). The last two columns are for the value numbers -1 (no value) and -2 (an initial value
-# that no operation names).
+# (_SEEN), the op that installed it (_WRITER), the number of such ops minus one (_EXTRA_WRITERS),
+# the op that replaced it (_REPLACER), its first read to complete (_EARLIEST) and its last read to
+# be invoked (_LATEST). The last two columns are for the value numbers -1 (no value) and -2 (an
+# initial value that no operation names).
 _SEEN, _WRITER, _EXTRA_WRITERS, _REPLACER, _EARLIEST, _LATEST = range(6)
 
 
@@ -248,8 +251,8 @@ def _index_values(  # type: ignore[no-untyped-def]
     """Fill ``scratch`` with the operations that wrote, replaced and saw each value.
 
     Return ``_VALID`` if each value that was seen was written exactly once, and replaced by at most
-    one compare-and-set. Otherwise return another code; the output array ``culprits`` then receives the
-    indices of any offending ops.
+    one compare-and-set. Otherwise return another code; the output array ``culprits`` then receives
+    the indices of any offending ops.
     """
     seen, writer, writers = scratch[_SEEN], scratch[_WRITER], scratch[_EXTRA_WRITERS]
     replacer, earliest, latest = scratch[_REPLACER], scratch[_EARLIEST], scratch[_LATEST]
@@ -327,7 +330,8 @@ def _check_chains(  # type: ignore[no-untyped-def]
 
     - Row 0: the chain's first op to complete (-2 in columns that describe no chain).
     - Row 1: the time of that completion.
-    - Row 2: the chain's write. The initial value counts as written by op -1 at the time ``MIN_TIME``.
+    - Row 2: the chain's write. The initial value counts as written by op -1 at the time
+      ``MIN_TIME``.
 
     Rows 3 and 4 are set for each write and cas: its chain's write, and its position in the chain.
     """
@@ -390,7 +394,7 @@ def _check_chains(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _check_zones(low, high, invoked, zones, culprits):  # type: ignore[no-untyped-def]
-    """Return the violation ``_ZONE_CONFLICT`` if two chains must each precede the other, else ``_VALID``.
+    """Return ``_ZONE_CONFLICT`` if two chains must each precede the other, else ``_VALID``.
 
     A *chain* is a write and the ops that depend on its value. Let f be its first completion and s
     its last invocation. If f < s, the register must hold the chain's values from f to s: a *forward
@@ -433,7 +437,8 @@ def _first_ending_after(time, ends, forward, invoked):  # type: ignore[no-untype
 
 @jit
 def _fill_sort_keys(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, argument, expected, result, value_count, initial_id,
+    low, high, kind, outcome, invoked, completed, argument, expected, result,
+    value_count, initial_id,
     sort_key,
 ):  # fmt: skip
     """Fill ``sort_key`` with a four-part sort key for each op; sorting by it gives a linearization.

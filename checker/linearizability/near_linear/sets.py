@@ -2,8 +2,8 @@
 
 Two kinds of histories are covered. In the first, nothing is removed, so the set only grows. The
 reads can then be ordered by size, and each element was added between the last read that lacks it
-and the first that has it. In the second, no op reads the whole set, so each element is judged as an
-object of its own.
+and the first that has it. In the second, no op reads the whole set, so each element is checked as
+an object of its own.
 
 Example of a violation: "a" is added during the time [0, 1] and "b" during [2, 5]. A read during
 [3, 4] returns {"b"}. It lacks "a", although that addition had ended before the read began.
@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import inner_jit, jit
-from hearsay.checker.kernels.sorting import argsort
+from hearsay.checker.jit.decorators import inner_jit, jit
+from hearsay.checker.jit.sorting import argsort
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
@@ -36,7 +36,7 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
-"""A marker in the arrays from ``chain_positions``: the op is neither a read nor an add that was read."""
+"""In ``chain_positions``, this marks an op that is neither a read nor an add that was read."""
 INCOMPATIBLE: Final = -2
 """A marker from the function ``chain_positions``: the read is impossible for a set that only grows.
 
@@ -68,7 +68,9 @@ _HINTS: Final = {
     _REMOVED_TWICE: "an element that was added once was removed twice",
     _REPEATED: "the answer has an element twice, or is not a set",
     _DIVERGED: "two reads returned sets of which neither contains the other",
-    _WRONG_ORDER: "the second operation ended before the first began, but the answers imply the opposite",
+    _WRONG_ORDER: (
+        "the second operation ended before the first began, but the answers imply the opposite"
+    ),
     _ABSENT: "a call did not find an element that was in the set throughout the call",
 }
 
@@ -110,8 +112,8 @@ def chain_positions(rows: Rows) -> tuple[Int64s, Int64s]:
         read {a, b, c}  1       2       set 1 has two new elements
         add d           UNSEEN          no read saw d
 
-    A read has the place ``INCOMPATIBLE`` if it is malformed or lacks an element of the set sorted before it.
-    Ops other than adds and successful reads have the place ``UNSEEN``.
+    A read has the place ``INCOMPATIBLE`` if it is malformed or lacks an element of the set sorted
+    before it. Ops other than adds and successful reads have the place ``UNSEEN``.
     """
     pos, new_count = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -140,8 +142,8 @@ def chain_positions(rows: Rows) -> tuple[Int64s, Int64s]:
 def _subset_chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
     """Sort the sets in ``answers`` into a chain in which each set contains the previous one.
 
-    Return each answer's position in the chain (the marker ``INCOMPATIBLE`` if it fits nowhere), and for each
-    position the elements that are new there.
+    Return each answer's position in the chain (the marker ``INCOMPATIBLE`` if it fits nowhere), and
+    for each position the elements that are new there.
     """
     position = np.full(len(answers), INCOMPATIBLE, dtype=np.int64)
     new_elements: list[list[Scalar]] = []
@@ -321,10 +323,11 @@ def _check_grow_only(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, result, pos, new_count,
     by_value, culprits, effect_time, tiebreak,
 ):  # fmt: skip
-    """Judge a set that only grows and is read as a whole; return ``_VALID`` or an error code.
+    """Check a set that only grows and is read as a whole; return ``_VALID`` or an error code.
 
-    The linearization goes into two arrays. ``effect_time`` gets the earliest time at which each op can
-    take effect. ``tiebreak`` orders the ops with equal times, and is -1 for an op that is left out.
+    The linearization goes into two arrays. ``effect_time`` gets the earliest time at which each op
+    can take effect. ``tiebreak`` orders the ops with equal times, and is -1 for an op that is left
+    out.
     """
     level = np.empty(high - low, dtype=np.int64)
     code, sets = _assign_levels(
@@ -441,11 +444,11 @@ def _check_per_element(  # type: ignore[no-untyped-def]
     effect_time,
     tiebreak,
 ):
-    """Judge each element of a set separately; return ``_VALID`` or an error code.
+    """Check each element of a set separately; return ``_VALID`` or an error code.
 
     This requires a history without reads of the whole set. The code is ``_AMBIGUOUS`` if some
-    element may have been added twice. ``effect_time`` and ``tiebreak`` are outputs: sorting the ops by them
-    gives a linearization, and an op with step -1 is left out.
+    element may have been added twice. ``effect_time`` and ``tiebreak`` are outputs: sorting the ops
+    by them gives a linearization, and an op with step -1 is left out.
     """
     code = _index_elements(
         low, high, kind, outcome, completed, argument, result, by_value, culprits, tiebreak
@@ -501,8 +504,8 @@ def _index_elements(  # type: ignore[no-untyped-def]
 ):
     """Fill ``by_value`` with the operations that added, removed or saw each element.
 
-    Return ``_AMBIGUOUS`` if an element may have been added twice, ``_UNWRITTEN`` if one was seen but
-    never added, ``_REMOVED_TWICE`` if one was removed twice, and otherwise ``_VALID``.
+    Return ``_AMBIGUOUS`` if an element may have been added twice, ``_UNWRITTEN`` if one was seen
+    but never added, ``_REMOVED_TWICE`` if one was removed twice, and otherwise ``_VALID``.
     """
     adder, remover, maybe_remover, added_by, last_seen, adders = by_value
     for i in range(low, high):

@@ -20,8 +20,8 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.delta_debugging import ddmin
-from hearsay.checker.kernels.jit import jit
-from hearsay.checker.kernels.sorting import argsort, lower_bound
+from hearsay.checker.jit.decorators import jit
+from hearsay.checker.jit.sorting import argsort, lower_bound
 from hearsay.checker.linearizability.answer import Answer
 from hearsay.checker.linearizability.near_linear.base import (
     MIN_TIME,
@@ -49,7 +49,7 @@ from hearsay.checker.linearizability.near_linear.items import (
     nonempty_evidence,
     ops_of,
 )
-from hearsay.checker.linearizability.near_linear.trees import (
+from hearsay.checker.linearizability.near_linear.segment_trees import (
     INFINITY,
     build_max_tree,
     build_min_tree,
@@ -78,12 +78,12 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     whatever else the stack holds. Every other item must be on the stack from the end of its push to
     the start of its pop. At a moment outside all these intervals the stack may as well be empty,
     because a history stays linearizable when items are left out. So such moments split the items
-    into groups that can be judged separately.
+    into groups that can be checked separately.
 
     Within a group the stack is never empty, so one item is at the bottom throughout. An item
     qualifies as the bottom one if its push can be the group's first operation and its pop the last.
     It then fits around any arrangement of the other items. So remove any item that qualifies, and
-    judge the rest in the same way.
+    check the rest in the same way.
 
     Cost: O(n log n).
     """
@@ -136,8 +136,8 @@ def _stack_order(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     2. The items that cannot be ordered, because none of them can lie at the bottom. Empty on
        success.
     3. A timestamp for each entry of the first array. For a push onto an empty stack, it is the last
-       moment at which the stack can still be empty; for other entries, it is ``MIN_TIME``. The caller
-       uses these to place the pops that found nothing.
+       moment at which the stack can still be empty; for other entries, it is ``MIN_TIME``. The
+       caller uses these to place the pops that found nothing.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -226,9 +226,10 @@ def _lasting_items(items, item_count):  # type: ignore[no-untyped-def]
 def _fill_stack_order(items, steps, empty_until):  # type: ignore[no-untyped-def]
     """Order the pushes and pops: pick an item that can lie at the bottom, then order the rest.
 
-    Fill ``steps`` with the order (``i + 1`` pushes item i, ``-i - 1`` pops it), and ``empty_until`` with
-    times (see ``_stack_order``). Picking item i sets ``items[PUT, i]`` to -1. Return (step count,
-    low, high): no unpicked item in ``low:high`` can lie at the bottom; both are 0 on success.
+    Fill ``steps`` with the order (``i + 1`` pushes item i, ``-i - 1`` pops it), and ``empty_until``
+    with times (see ``_stack_order``). Picking item i sets ``items[PUT, i]`` to -1. Return (step
+    count, low, high): no unpicked item in ``low:high`` can lie at the bottom; both are 0 on
+    success.
     """
     item_count = items.shape[1]
     covered = np.zeros(item_count + 1, dtype=np.int64)

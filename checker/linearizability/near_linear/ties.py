@@ -2,7 +2,8 @@
 
 Two operations *touch* if one begins at the very moment at which the other ends. By their times
 alone they count as concurrent. That is wrong if one process ran both, since their order is then
-known. ``break_ties`` replaces times by ranks that differ wherever the order of a process demands it.
+known. ``break_ties`` replaces times by ranks that differ wherever the order of a process demands
+it.
 
 Example: a process writes 1 in [0, 5] and then reads nil in [5, 9]. These times allow the read to
 come first. Their ranks, [1, 2] and [3, 4], do not.
@@ -15,7 +16,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
+from hearsay.checker.jit.decorators import jit
 from hearsay.checker.linearizability.near_linear.base import Rows
 from hearsay.histories.columns import Int64s
 

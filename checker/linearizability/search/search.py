@@ -102,7 +102,7 @@ class SearchCounterexample(NotLinearizable):
 
 
 _LANE_BITS: Final = 24
-"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each ``_IndeterminateGroup``."""
+"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each group."""
 
 _COMPARISONS_PER_STATE: Final = 32
 """Comparing this many pairs of configurations costs as much budget as making one new one."""
@@ -212,7 +212,8 @@ class _IndeterminateGroup:
     """Indeterminate operations with equal calls, which are interchangeable.
 
     Exception: an op that began just as its process's previous op ended must still follow that op,
-    so it is a kind by itself. ``predecessor`` is then the previous op's bit in ``_Search._bits``, else 0.
+    so it is a kind by itself. ``predecessor`` is then the previous op's bit in ``_Search._bits``,
+    else 0.
     """
 
     number: int
@@ -224,8 +225,9 @@ class _IndeterminateGroup:
 class _Entry:
     """The part of a configuration that tracks read-only ops and indeterminate ops.
 
-    ``pending_reads`` is a bitmask of the read-only ops in flight that are not linearized yet. ``used`` packs
-    one counter per group of equal indeterminate ops (``_IndeterminateGroup``): how many have taken effect.
+    ``pending_reads`` is a bitmask of the read-only ops in flight that are not linearized yet.
+    ``used`` packs one counter per group of equal indeterminate ops (``_IndeterminateGroup``): how
+    many have taken effect.
     """
 
     pending_reads: int
@@ -272,7 +274,7 @@ class _Search(Generic[State]):
         self._budget = budget
         self._traced = traced
         self._explored = 0
-        """The work so far: 1 per configuration made, 1 per ``_COMPARISONS_PER_STATE`` comparisons."""
+        """The work so far: 1 per configuration, 1 per ``_COMPARISONS_PER_STATE`` comparisons."""
         self._next_deadline_check = _STATES_PER_DEADLINE_CHECK
         self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
         self._in_flight: dict[int, Op] = {}
@@ -395,7 +397,8 @@ class _Search(Generic[State]):
     def _visit(self, expansion: _Expansion[State], state: State, done: int, entry: _Entry) -> None:
         """Add a configuration to ``expansion``, the working data for one op's completion.
 
-        It goes to ``expansion.goal`` if it has linearized that op; otherwise it is queued for extension.
+        It goes to ``expansion.goal`` if it has linearized that op; otherwise it is queued for
+        extension.
         """
         if self._linearized(done, entry) & expansion.bit:
             self._add_unless_dominated(expansion.goal, state, done & ~expansion.bit, entry)
@@ -493,7 +496,7 @@ class _Search(Generic[State]):
     def _linearize_reads(
         self, state: State, done: int, entry: _Entry, pending_reads: int
     ) -> _Entry:
-        """Return ``entry`` after linearizing each read in ``pending_reads`` whose answer fits ``state``."""
+        """Return ``entry`` after linearizing each pending read whose answer fits ``state``."""
         progress = True
         while pending_reads and progress:
             progress = False

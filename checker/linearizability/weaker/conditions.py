@@ -19,7 +19,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     safe,
 )
 from hearsay.checker.model import Model, is_value_model
-from hearsay.checker.models.shortcuts import check_with_model, model_for
+from hearsay.checker.models.preparation import check_with_model, model_for
 from hearsay.checker.verdict import Inconclusive, Verdict
 from hearsay.histories.history import History
 

@@ -1,4 +1,4 @@
-"""Judge each read of a register by itself, by conditions weaker than linearizability.
+"""Check each read of a register by itself, by conditions weaker than linearizability.
 
 All these conditions ask which writes a read may have seen.  A write A is *overwritten* as soon as
 some write B has ended that began after A ended.
@@ -18,6 +18,7 @@ from hearsay.checker.base import count_observations
 from hearsay.checker.model import ValueModel, by_object, object_key
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import UNREPORTED, Failed, Ok, observes
+from hearsay.histories.formatting import describe_duration
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
     describe_call,
@@ -27,7 +28,6 @@ from hearsay.histories.notation import (
     time_formatter_for,
 )
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes
-from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)
 _INDEX: Final = attrgetter("index")
@@ -118,7 +118,7 @@ class RegisterWrites:
 
 
 EXEMPT: Final = ""
-"""The result of a ``ReadRule`` for a read that is exempt from the rule: any answer would be legal."""
+"""The result of a ``ReadRule`` for a read that is exempt: any answer would be legal."""
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:
@@ -155,7 +155,10 @@ def bounded_staleness(bound: Nanos) -> ReadRule:
         staleness_ns = op.invoked - until
         if staleness_ns <= bound:
             return None
-        return f"that value had been overwritten {describe_duration(staleness_ns)} before the read began"
+        return (
+            f"that value had been overwritten {describe_duration(staleness_ns)}"
+            " before the read began"
+        )
 
     return rule
 
@@ -167,7 +170,8 @@ class _ReadProgress:
     Attributes:
         began: The earliest invocation of a write that can have produced this value.
         seen_by: The op that saw this value.
-        overwritten: The values that the process knows to be overwritten, each with the op that showed it.
+        overwritten: The values that the process knows to be overwritten, each with the op that
+            showed it.
         current: The value that the process saw or stored most recently.
     """
 
@@ -211,9 +215,9 @@ def _initial_values(history: History, model: ValueModel) -> dict[str, Hashable]:
 
 
 def _observations_except(exempt: Mapping[str, int], history: History) -> Observations:
-    """Count the observations in ``history``, leaving out the reads that were not judged.
+    """Count the observations in ``history``, leaving out the reads that were not checked.
 
-    ``exempt`` maps each reason for not judging a read to the number of such reads.
+    ``exempt`` maps each reason for not checking a read to the number of such reads.
     """
     observed = count_observations(history)
     valueless = sum(op.outcome == Ok(UNREPORTED) for op in history.ops)

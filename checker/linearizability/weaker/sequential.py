@@ -1,7 +1,7 @@
 """Check sequential consistency (Lamport 1979).
 
 A history is sequentially consistent if one order of all its operations explains all answers and
-keeps the order of every process.  Unlike with linearizability, keys cannot be judged one by one.
+keeps the order of every process.  Unlike with linearizability, keys cannot be checked one by one.
 Deciding it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997),
 so this is a search with a budget, for histories of some hundreds of operations. But a linearizable
 history is sequentially consistent, and that is far easier to see.
@@ -19,7 +19,7 @@ from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import initial_states
 from hearsay.checker.linearizability.check import find_linearizations
-from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
+from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.model import Inconsistent, Model, State, is_value_model, object_key
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
@@ -261,7 +261,10 @@ class _Oracle(Generic[State]):
         """True if nobody knows what an op depends on, so that none can be left out altogether."""
 
     def subhistory(self, kept: Container[int]) -> list[Op]:
-        """Return the ops with these indices; if ``keeps_all_calls``, the others, too, as indeterminate."""
+        """Return the ops with these indices.
+
+        If ``keeps_all_calls``, the others, too, as indeterminate.
+        """
         return [
             op if op.index in kept else replace_fields(op, outcome=_INDETERMINATE)
             for op in self._ops

@@ -17,8 +17,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.cycles.graph_kernels import SAME_KEY
-from hearsay.checker.transactions.kernels import (
+from hearsay.checker.transactions.common_jit import (
     AUXILIARY,
     PROCESS,
     REALTIME,
@@ -27,6 +26,7 @@ from hearsay.checker.transactions.kernels import (
     WW,
     WW_INFERRED,
 )
+from hearsay.checker.transactions.cycles.graph_jit import SAME_KEY
 from hearsay.histories.columns import Int64s, UInt8s
 
 SUFFIXES: Final = ("", "-process", "-realtime")
@@ -58,9 +58,10 @@ class CycleClass:
     Attributes:
         name: The name of the anomaly.
         first_edge: The kind of edge to begin with; the automaton is then in state 0.
-        transitions: ``transitions[state][kind]`` is the next state; an edge kind that is missing is forbidden.
-        extra_transitions: ``extra_transitions[state]`` is the next state after a process or realtime edge, or -1 if such
-            edges are forbidden there.
+        transitions: ``transitions[state][kind]`` is the next state; an edge kind that is missing is
+            forbidden.
+        extra_transitions: ``extra_transitions[state]`` is the next state after a process or
+            realtime edge, or -1 if such edges are forbidden there.
         accepts: The accepting states; the walk must be in one when it returns to its first node.
         per_key: True if ww edges on the key of the first edge count as a kind of their own,
             ``SAME_KEY``.

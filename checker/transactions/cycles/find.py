@@ -19,6 +19,8 @@ from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
 from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.classes import (
     CAUSAL_VIOLATION,
     EXTRA_EDGE_KINDS,
@@ -44,8 +46,6 @@ from hearsay.checker.transactions.cycles.graph import (
     is_of_kinds,
     strong_components,
 )
-from hearsay.checker.transactions.engine import jit_functions
-from hearsay.checker.transactions.kernels import AUXILIARY, RW, WR, WW, WW_INFERRED
 from hearsay.histories.columns import Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5

@@ -9,8 +9,8 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.transactions.engine import jit_functions
-from hearsay.checker.transactions.kernels import WW_INFERRED
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import WW_INFERRED
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 
 Bools = NDArray[np.bool_]
@@ -24,14 +24,14 @@ class Graph:
 
     A dependency may pass through auxiliary nodes, so that a many-to-many relation takes only linear
     space. The first edge of such a path has the kind of the dependency, and the edges out of
-    auxiliary nodes have the kind ``kernels.AUXILIARY``.
+    auxiliary nodes have the kind ``common_jit.AUXILIARY``.
 
     Attributes:
         txns: Number of transactions.
         nodes: Number of nodes.
         src: Shape (e,), the node where each edge begins.
         dst: Shape (e,), the node where it ends.
-        kind: Shape (e,), the kind of each edge, such as ``kernels.WW``.
+        kind: Shape (e,), the kind of each edge, such as ``common_jit.WW``.
         key: Shape (e,), the key that causes each edge, or -1 for process and realtime edges.
     """
 

@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import Final
 
 from hearsay.checker.consistency_models import ruled_out_by
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
 from hearsay.checker.transactions.cycles.classes import (
     Step,
     classify_cycle,
 )
 from hearsay.checker.transactions.cycles.find import Cycle
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
 from hearsay.histories.txn_columns import TxnColumns
 
 _SHORTENED_MAX: Final = 100

@@ -9,9 +9,9 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.graph import Graph
-from hearsay.checker.transactions.engine import jit_functions
-from hearsay.checker.transactions.kernels import WW, WW_INFERRED
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.txn_columns import OK, WRITE, TxnColumns
 
@@ -62,11 +62,11 @@ class Inferred:
         position: The index of each version in its key's longest list, or -1.
         committed: True for each transaction that certainly took effect.
         external: True for each read of a key that the same transaction had not yet written.
-        problem_flags: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
+        problem_flags: The problems of each micro-operation, as bits such as ``common_jit.GARBAGE``.
         unordered: True for each key whose reads contradict each other about the order of its
             versions, or leave it open.
-        dirty_update: A dirty update on each key, or -1: a version whose transaction failed, although a
-            committed version comes after it.
+        dirty_update: A dirty update on each key, or -1: a version whose transaction failed,
+            although a committed version comes after it.
         lost_updates: The lost updates.
         cyclic_keys: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
@@ -89,7 +89,7 @@ class Inferred:
 
 
 class Edges:
-    """A list of edges that kernels fill, with room for ``capacity`` of them."""
+    """A list of edges that JIT functions fill, with room for ``capacity`` of them."""
 
     def __init__(self, capacity: int, nodes: int) -> None:
         self.src = np.empty(capacity, dtype=np.int32)
@@ -130,9 +130,9 @@ class Edges:
 
 
 def estimate_steps(columns: TxnColumns) -> int:
-    """Estimate how many array elements the kernels visit to infer this history's dependencies.
+    """Estimate how many array elements the JIT functions visit to infer the dependencies.
 
-    The estimate decides whether compiled kernels are worth loading. It is quadratic in the length
+    The estimate decides whether JIT functions are worth loading. It is quadratic in the length
     of a transaction, because the micro-operations of a transaction are compared with each other.
     """
     lengths = np.diff(columns.offset)
@@ -166,7 +166,7 @@ def index_writes(columns: TxnColumns) -> WriteIndex:
 def committed_mask(columns: TxnColumns) -> UInt8s:
     """Return 1 for each transaction with outcome ok, and 0 for the others.
 
-    Kernels later change the 0 to 1 for indeterminate transactions whose writes were seen.
+    JIT functions later change the 0 to 1 for indeterminate transactions whose writes were seen.
     """
     committed: UInt8s = (columns.outcome == OK).astype(np.uint8)
     return committed
@@ -228,7 +228,7 @@ def link_fan_outs(edges: Edges, fan_outs: FanOuts, jit: Any) -> None:
 
     For example, each reader of a version gets a path to each transaction that overwrote it. The
     paths share auxiliary nodes, which keeps the number of edges linear. No path leads from a
-    transaction to itself. ``jit`` holds the kernels, as returned by ``jit_functions``.
+    transaction to itself. ``jit`` holds the JIT functions, as returned by ``jit_functions``.
     """
     slots = len(fan_outs.slot_key)
     by_slot = np.sort(fan_outs.target_slot.astype(np.int64) << 32 | fan_outs.target_txn)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
+from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import Graph
-from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import Inferred, densify, estimate_steps
 
 

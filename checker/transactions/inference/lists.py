@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.transactions.engine import jit_functions
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import RW, WW
 from hearsay.checker.transactions.inference.base import (
     Edges,
     FanOuts,
@@ -20,7 +21,6 @@ from hearsay.checker.transactions.inference.base import (
     index_writes,
     link_fan_outs,
 )
-from hearsay.checker.transactions.kernels import RW, WW
 from hearsay.histories.columns import Int32s
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
 

@@ -15,8 +15,9 @@ from typing import Final
 
 import numpy as np
 
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import RW, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.graph import Bools, strong_components
-from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import (
     Edges,
     FanOuts,
@@ -29,7 +30,6 @@ from hearsay.checker.transactions.inference.base import (
     index_writes,
     link_fan_outs,
 )
-from hearsay.checker.transactions.kernels import RW, WW, WW_INFERRED
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.columns import Int32s, UInt8s
 from hearsay.histories.op import FOREVER

@@ -53,8 +53,8 @@ class CdclSolver:
         """Find the consequences of what holds; return a clause that they violate, or else ``[]``.
 
         Args:
-            assert_literal: Is told each literal that comes to hold. It returns ``[]``, or else literals
-                that hold and cannot all be true, the given one among them.
+            assert_literal: Is told each literal that comes to hold. It returns ``[]``, or else
+                literals that hold and cannot all be true, the given one among them.
         """
         while self._propagated < len(self._trail):
             literal = self._trail[self._propagated]

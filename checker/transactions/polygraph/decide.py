@@ -13,9 +13,9 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import UNTESTED, implied_by
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, distinct
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, CaseSearch
 from hearsay.checker.transactions.polygraph.problem import (
     Accesses,

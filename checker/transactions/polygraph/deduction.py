@@ -13,8 +13,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
+from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency, strong_components
-from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
@@ -145,7 +145,7 @@ class _Reachability:
 
 
 def _unordered_write_pairs(accesses: Accesses) -> tuple[Int32s, Int32s]:
-    """Return all pairs of writes to the same key that are not ``has_position``, as two parallel arrays.
+    """Return all pairs of writes to the same key whose order is unknown, as two arrays.
 
     If the writes 4, 5 and 6 share a key, the result is ``[4, 4, 5], [5, 6, 6]``.
     """

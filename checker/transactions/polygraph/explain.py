@@ -12,12 +12,12 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.polygraph.problem import external_reads
-from hearsay.checker.transactions.words import TxnDescriber
-from hearsay.histories.quantities import join_names
+from hearsay.histories.formatting import join_names
 from hearsay.histories.txn_columns import WRITE
 
 _TOTAL_ORDERS: Final = ("serial", "snapshot")
@@ -44,8 +44,8 @@ class _Edge(NamedTuple):
 
     Attributes:
         why: The reason, in words.
-        implies_visibility: True if the later transaction must see the earlier one's writes, as with wr and
-            process edges.
+        implies_visibility: True if the later transaction must see the earlier one's writes, as with
+            wr and process edges.
         premises: The earlier conclusions that this step needs, as indices in
             ``ProofBuilder._conclusions``.
     """
@@ -101,7 +101,8 @@ class ProofBuilder:
     Args:
         inferred: The history.
         describer: Describes its transactions.
-        order_kind: The kind of order that the consistency model demands, such as "serial"; see ``OrderSpec``.
+        order_kind: The kind of order that the consistency model demands, such as "serial"; see
+            ``OrderSpec``.
         ignored_edges: The kinds of edges (``PROCESS``, ``REALTIME``) that this order may ignore.
         lists: True if reads return lists.
     """
@@ -373,7 +374,8 @@ class ProofBuilder:
         """Join the phrases of the dependency path ``refutation.way`` into one clause of a proof.
 
         Example: ``T3 read y from T2 and T4 read z from T3, so T4 must see T2's writes``. Here T2 is
-        ``second.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is left out.
+        ``second.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is left
+        out.
         """
         path_text = join_names(refutation.path)
         if refutation.reader >= 0:

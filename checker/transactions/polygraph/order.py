@@ -26,7 +26,7 @@ class IncrementalOrder:
     Args:
         polygraph: The transactions and the known edges.
         topo_order: Any topological order of its nodes.
-        jit: The namespace of kernel functions that ``engine`` returns.
+        jit: The namespace of JIT function functions that ``engine`` returns.
 
     Attributes:
         position: The place of each node in the order.

@@ -1,16 +1,16 @@
-"""Kernels that keep the nodes of a graph in topological order, and replay transactions in it.
+"""JIT functions that keep the nodes of a graph in topological order, and replay transactions in it.
 
 ``node_at[i]`` is the node at place i of the order, and ``place`` is the inverse. A *side* is a
 direction in which edges are followed, ``FORWARD`` or ``BACKWARD``. Arrays are otherwise named as in
 ``problem.Polygraph`` and ``problem.Accesses``. The conventions of
-``checker.transactions.kernels`` apply.
+``checker.transactions.common_jit`` apply.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from hearsay.checker.transactions.polygraph.kernels import Array
+from hearsay.checker.transactions.polygraph.deduction_jit import Array
 
 FORWARD: Final = 0
 BACKWARD: Final = 1
@@ -26,7 +26,10 @@ that leaves the same node, or -1. ``LABEL`` says which guess the edge belongs to
 
 
 def propagate_times(start: Array, order: Array, dst: Array, topo_order: Array, time: Array) -> None:
-    """Raise the ``time`` of each node to that of its predecessors; ``topo_order`` is topological."""
+    """Raise the ``time`` of each node to that of its predecessors.
+
+    ``topo_order`` is topological.
+    """
     for u in topo_order:
         for at in range(start[u], start[u + 1]):
             v = dst[order[at]]

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
+from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR
 from hearsay.checker.transactions.cycles.graph import Bools, Graph, is_of_kinds
 from hearsay.checker.transactions.inference.base import Inferred, distinct, stable_argsort
-from hearsay.checker.transactions.kernels import AUXILIARY, RW, WR
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE
@@ -30,12 +30,12 @@ class Accesses:
         txns: Number of transactions, including the extra one.
         writer: The transaction that made each write.
         key: The key of each write.
-        has_position: True for each append that a read saw, so that its position in the list is known.
-            Appends that nobody saw come later in the list.
-        reader_offset, reader: The other transactions that read write w are ``reader[reader_offset[w] :
-            reader_offset[w + 1]]``.
-        write_offset, write: The writes of transaction t are ``write[write_offset[t] : write_offset[t +
-            1]]``, ascending.
+        has_position: True for each append that a read saw, so that its position in the list is
+            known. Appends that nobody saw come later in the list.
+        reader_offset, reader: The other transactions that read write w are
+            ``reader[reader_offset[w] : reader_offset[w + 1]]``.
+        write_offset, write: The writes of transaction t are
+            ``write[write_offset[t] : write_offset[t + 1]]``, ascending.
         read_offset, read: Likewise, the writes of others that transaction t read.
     """
 

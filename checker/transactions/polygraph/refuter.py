@@ -8,11 +8,15 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Deadline, no_deadline
-from hearsay.checker.transactions.engine import jit_functions
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
-from hearsay.checker.transactions.polygraph.kernels import ORDER_ALL, ORDER_NOTHING, ORDER_WRITES
+from hearsay.checker.transactions.polygraph.deduction_jit import (
+    ORDER_ALL,
+    ORDER_NOTHING,
+    ORDER_WRITES,
+)
 from hearsay.checker.transactions.polygraph.problem import accesses_of
 from hearsay.histories.txn_columns import OK
 

@@ -1,9 +1,9 @@
 """Search for an order of transactions that explains all reads, learning from each conflict.
 
-The search keeps a tentative order (``IncrementalOrder``), and replays it until two writes of a key clash.
-It guesses which of them came first, and moves transactions to suit. If a guess closes a cycle, it
-learns that the guesses on this cycle exclude each other (``CdclSolver``). So only those pairs of
-writes are ever guessed that the tentative order gets wrong.
+The search keeps a tentative order (``IncrementalOrder``), and replays it until two writes of a key
+clash. It guesses which of them came first, and moves transactions to suit. If a guess closes a
+cycle, it learns that the guesses on this cycle exclude each other (``CdclSolver``). So only those
+pairs of writes are ever guessed that the tentative order gets wrong.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Budget
+from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import adjacency
-from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.polygraph.cdcl import CdclSolver
 from hearsay.checker.transactions.polygraph.deduction import (
     bytes_to_deduce,

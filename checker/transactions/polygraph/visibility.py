@@ -20,18 +20,18 @@ from typing import Any, Final
 import numpy as np
 
 from hearsay.checker.base import Budget
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import PROCESS, WR
 from hearsay.checker.transactions.cycles.graph import Graph, adjacency
-from hearsay.checker.transactions.engine import jit_functions
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.kernels import PROCESS, WR
-from hearsay.checker.transactions.polygraph.deduction import topological_order
-from hearsay.checker.transactions.polygraph.knowledge import (
+from hearsay.checker.transactions.polygraph.causal_order import (
     Pairs,
     ReachabilityMatrix,
     VectorClocks,
     chains_of,
     read_atomic_overwrites,
 )
+from hearsay.checker.transactions.polygraph.deduction import topological_order
 from hearsay.checker.transactions.polygraph.problem import (
     Polygraph,
 )
@@ -40,7 +40,8 @@ from hearsay.checker.transactions.polygraph.solve import Solution
 VECTOR_CLOCK_TXNS_MIN: Final = 32
 """Vector clocks are used if the clients ran at least this many transactions each, on average.
 
-A clock takes 32 bits per client, and the alternative (``ReachabilityMatrix``) one bit per transaction.
+A clock takes 32 bits per client, and the alternative (``ReachabilityMatrix``) one bit per
+transaction.
 """
 
 
@@ -115,9 +116,10 @@ def _check_causal_order(
 ) -> Solution:
     """Decide whether the writes can be ordered so that no transaction read a stale value.
 
-    A value is stale if the reader's causal past, given by ``causal_order``, has a later write to the key.
-    If ``converges`` is true, all processes must share one order, which must also put A before B for
-    each pair of transactions (A, B) in ``assumed``. Return ``TIME_LIMIT`` if time runs out.
+    A value is stale if the reader's causal past, given by ``causal_order``, has a later write to
+    the key. If ``converges`` is true, all processes must share one order, which must also put A
+    before B for each pair of transactions (A, B) in ``assumed``. Return ``TIME_LIMIT`` if time runs
+    out.
     """
     if causal_order.topo_order is None:
         return Solution.NO_ORDER

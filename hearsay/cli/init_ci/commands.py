@@ -36,7 +36,7 @@ def init(
     With --ci, FILE may exist already, and may be FILE.py:NAME or the name of a bundled system. No
     file is overwritten. See 'hearsay docs ci'.
     """
-    from hearsay.cli.init_ci.files import write_nightly
+    from hearsay.cli.init_ci.scaffold import write_nightly
     from hearsay.cli.inspecting.systems import STARTER, write_starter
 
     if ci:

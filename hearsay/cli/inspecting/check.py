@@ -16,13 +16,13 @@ import typer
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_gc
-from hearsay.cli.failures import explain_failure
+from hearsay.cli.check_progress import show_progress
+from hearsay.cli.errors import explain_failure
 from hearsay.cli.terminal import Terminal, print_error, print_json, print_text
-from hearsay.cli.waiting import show_progress
 from hearsay.histories.formats.times import UNTIMED_NOTE
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.library.check import check
-from hearsay.library.judgement import Result
+from hearsay.library.result import Result
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,
@@ -80,7 +80,7 @@ def check_target(
 def check_file(
     path: Path | str, options: Mapping[str, Any], *, as_json: bool, explain: str, label: str = ""
 ) -> ExitCode:
-    """Judge a history file, or the run of this name, with these arguments of ``hearsay.check``.
+    """Check a history file, or the run of this name, with these arguments of ``hearsay.check``.
 
     ``explain`` is the command to suggest for what the summary of a failure leaves out; "" means
     "print everything".  ``label`` goes before the verdict.
@@ -104,9 +104,9 @@ def check_file(
 def check_run(
     name: str, store: Path, seconds: float, system: str | None, *, as_json: bool
 ) -> ExitCode:
-    """Judge a run again and store the new verdict; with ``as_json``, only print it."""
-    from hearsay.cli.conclusion import print_run_summary
-    from hearsay.library.judged_run import RunResult
+    """Check a run again and store the new verdict; with ``as_json``, only print it."""
+    from hearsay.cli.run_summary import print_run_summary
+    from hearsay.library.run_result import RunResult
 
     with show_progress() as progress:
         run = check(

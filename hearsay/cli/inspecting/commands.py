@@ -1,4 +1,4 @@
-"""Commands that judge or show recorded runs and histories."""
+"""Commands that check or show recorded runs and histories."""
 
 from __future__ import annotations
 
@@ -108,8 +108,8 @@ def check(
     """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from msgspec import UNSET, Raw
 
+    from hearsay.analysis.check_spec import parse_renames
     from hearsay.cli.inspecting.check import check_target
-    from hearsay.judging.check_spec import parse_renames
 
     options = {
         "model": model,
@@ -245,8 +245,8 @@ def report(
 ) -> None:
     """Open the report of a run or a history file in a browser.
 
-    If there is no report yet, the history is judged and the report is written. To judge a file with
-    more options, use 'hearsay check FILE --report' first.
+    If there is no report yet, the history is checked and the report is written. To check a file
+    with more options, use 'hearsay check FILE --report' first.
     """
     from hearsay.cli.inspecting.explain import open_report
 
@@ -341,7 +341,7 @@ def faults(
     json: JsonOption = False,
 ) -> None:
     """List the faults that a system supports, or describe one."""
-    from hearsay.cli.inspecting.catalogues import show_faults
+    from hearsay.cli.inspecting.faults import show_faults
 
     raw_options = {"system": system, "set": settings, "nodes": nodes, "network": network}
     raise typer.Exit(show_faults(name, raw_options, as_json=json))

@@ -13,19 +13,19 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
+from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
+from hearsay.cli.check_progress import show_progress
 from hearsay.cli.planted_bugs import style_verdict
 from hearsay.cli.terminal import Terminal, print_json
-from hearsay.cli.waiting import show_progress
+from hearsay.histories.formatting import list_names
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.histories.quantities import list_names
-from hearsay.judging.shortfalls import coverage_warnings
 from hearsay.library.check import check, report_path
 from hearsay.report.text import (
     explanation_lines,

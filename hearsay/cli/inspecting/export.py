@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TextIO, TypeAlias
 
+from hearsay.analysis.stored_run import analyze
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
@@ -17,13 +18,12 @@ from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
 from hearsay.cli.terminal import print_error
 from hearsay.export.dot import dot
+from hearsay.export.perfetto import perfetto
 from hearsay.export.shiviz import shiviz
 from hearsay.export.table import write_csv, write_parquet
-from hearsay.export.timelines import perfetto
 from hearsay.histories.cluster.event import JournalHeader
-from hearsay.histories.formats.exported import export
-from hearsay.histories.quantities import format_count
-from hearsay.judging.analysis import analyze
+from hearsay.histories.formats.edn_export import export
+from hearsay.histories.formatting import format_count
 from hearsay.report.writing import messages_of
 from hearsay.runs.target import history_file
 from hearsay.runs.verdict_file import read_verdicts

@@ -12,6 +12,7 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.analysis.inspector import read_traces
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import MS
@@ -22,6 +23,7 @@ from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.call import Failed, Indeterminate, Ok, function_of
+from hearsay.histories.formatting import format_count
 from hearsay.histories.journal import read_journal
 from hearsay.histories.json_values import to_json
 from hearsay.histories.notation import (
@@ -32,12 +34,10 @@ from hearsay.histories.notation import (
 )
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
-from hearsay.histories.quantities import format_count
-from hearsay.judging.inspector import read_traces
 from hearsay.report.data import Narrative, keys_in
 from hearsay.report.log import SOURCES, read_run_log
+from hearsay.report.narrative import MARGIN_NS, narrative_of
 from hearsay.report.node_logs import LogLine
-from hearsay.report.story import MARGIN_NS, narrative_of
 from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file

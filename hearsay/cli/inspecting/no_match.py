@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 
 _UNSET: Final = (None, ())
 

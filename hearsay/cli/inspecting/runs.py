@@ -22,7 +22,7 @@ from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.terminal import Terminal, print_text
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.nemesis.kinds import FAULT_KINDS, unknown_kind_message
 from hearsay.report.text import COLOURS
 from hearsay.runs.index import UNCHECKED, UNREADABLE, VERDICTS, RunFilter, RunIndex, RunSummary
@@ -121,7 +121,7 @@ def _is_timestamp_prefix(text: str) -> bool:
 def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     """List the selected runs, oldest first; with ``--prune``, delete them instead.
 
-    Return 0, because nothing is judged.
+    Return 0, because nothing is checked.
 
     Raises:
         BadInput: An option is wrong, or there is no store.
@@ -190,7 +190,10 @@ def warn_if_large(store: Path, console: Console) -> None:
 def _prune_hint(store: Path, size_bytes: int) -> str:
     if size_bytes < LARGE_STORE_BYTES:
         return ""
-    return f"The runs in {store} take {_format_size(size_bytes)}. 'hearsay runs --prune' deletes old ones."
+    return (
+        f"The runs in {store} take {_format_size(size_bytes)}."
+        " 'hearsay runs --prune' deletes old ones."
+    )
 
 
 def _format_size(size_bytes: int) -> str:

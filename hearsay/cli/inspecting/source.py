@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from hearsay.analysis.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
+from hearsay.analysis.inspector import read_traces
 from hearsay.base.errors import BadInput
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.cluster.trace import NodeEvent
@@ -17,8 +19,6 @@ from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.judging.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
-from hearsay.judging.inspector import read_traces
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file, spool_if_pipe
 

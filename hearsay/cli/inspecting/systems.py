@@ -14,8 +14,8 @@ from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.mistakes import BUNDLED_DIR
 from hearsay.base.spelling import not_one_of
+from hearsay.base.user_errors import BUNDLED_DIR
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.system_under_test.system import System
@@ -134,7 +134,10 @@ def write_starter(destination: Path) -> ExitCode:
 
 
 def starter_for(destination: Path) -> bytes:
-    """Return the template for a user's system; raise ``BadInput`` if ``destination`` cannot be its name."""
+    """Return the template for a user's system.
+
+    Raise ``BadInput`` if ``destination`` cannot be its name.
+    """
     return _read_template(BUNDLED_DIR / "_start.py", destination)
 
 

@@ -17,6 +17,7 @@ from hearsay.histories.call import Call
 from hearsay.histories.op import ProcessId
 from hearsay.runs.workload_file import load_workload, stock_name, validate_workload, workloads_of
 from hearsay.system_under_test.user_code.generator import generator_of
+from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,
@@ -29,7 +30,6 @@ from hearsay.workloads.catalogue import (
 )
 from hearsay.workloads.generators.base import Context, Invoke
 from hearsay.workloads.options import Setting
-from hearsay.workloads.peers import resolve_alias
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
 SAMPLE_CALLS: Final = 1000

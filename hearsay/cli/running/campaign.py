@@ -20,10 +20,10 @@ from hearsay.base.files import wrap_os_errors
 from hearsay.base.loading import is_import_path
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
-from hearsay.campaign.conduct import CannotRun, Coordinator, delete_orphan_runs, open_campaign
-from hearsay.campaign.for_ci import markdown, markdown_of_error
+from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit, junit_of_error
+from hearsay.campaign.markdown import markdown, markdown_of_error
 from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
@@ -34,7 +34,7 @@ from hearsay.campaign.summary import EndReason, Summary, summarize
 from hearsay.campaign.workers import LocalWorkers
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.web.campaign_page import render_campaign_page
 

@@ -17,7 +17,7 @@ from rich.progress import (
 )
 
 from hearsay.campaign import wording
-from hearsay.campaign.conduct import Coordinator
+from hearsay.campaign.coordinator import Coordinator
 from hearsay.campaign.coverage import Coverage
 from hearsay.campaign.groups import signature_of
 from hearsay.campaign.records import (
@@ -28,7 +28,7 @@ from hearsay.campaign.records import (
 from hearsay.campaign.sampling import SETTING_PREFIX
 from hearsay.campaign.summary import EndReason, FailureGroup, Summary
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.report.text import COLOURS
 
 PROGRESS_INTERVAL_S: Final = 60.0
@@ -134,7 +134,10 @@ def print_summary(console: Console, summary: Summary, store: Path) -> None:
     for title, text in {"versions": versions, **wording.coverage_rows(summary)}.items():
         console.print(f"{title:12}{text}")
     for known in summary.known:
-        message = f"{wording.describe_known(known)}, {wording.describe_occurrences(known)}: {known.reason}"
+        message = (
+            f"{wording.describe_known(known)}, {wording.describe_occurrences(known)}:"
+            f" {known.reason}"
+        )
         console.print(f"{'known':12}{message}")
     for line in wording.warnings(summary):
         console.print(line, style="yellow")

@@ -65,7 +65,7 @@ def run(
 ) -> None:
     """Run a live cluster with faults, and check what clients saw.
 
-    The operations of the clients are recorded and judged, and an HTML report shows the result.
+    The operations of the clients are recorded and checked, and an HTML report shows the result.
     """
     from hearsay.cli.running.run import make_runs
 

@@ -15,10 +15,10 @@ from hearsay.checker.verdict import Invalid
 from hearsay.cli.running.run import replay_live
 from hearsay.cli.terminal import Terminal, print_text
 from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.journal import read_journal
-from hearsay.histories.quantities import format_count, format_seconds
-from hearsay.library.judged_run import analyze_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
+from hearsay.library.run_result import analyze_run
 from hearsay.live.deterministic import read_machine, replay_until
 from hearsay.live.guest import EXEC_TIMEOUT_S
 from hearsay.live.replay_diff import changes_since, first_difference

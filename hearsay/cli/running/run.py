@@ -15,16 +15,16 @@ from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import Nanos
-from hearsay.cli.conclusion import print_run_summary
+from hearsay.cli.check_progress import show_progress
 from hearsay.cli.inspecting.explain import open_in_browser, summary_of
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.planted_bugs import list_bugs
+from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.cli.terminal import Terminal
-from hearsay.cli.waiting import show_progress
-from hearsay.library.judged_run import RunResult
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import RunWatcher, make_run, run
+from hearsay.library.run_result import RunResult
 from hearsay.live.deterministic import MachineRecord
 from hearsay.planning.faults import describe_omitted_faults, read_run_schedule
 from hearsay.planning.resolve import RunSpec, resolve

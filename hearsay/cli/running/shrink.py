@@ -10,10 +10,10 @@ from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.cli.conclusion import print_run_summary
+from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.library.shrink import DEFAULT_BUDGET_S, ShrinkResult, shrink_live
 from hearsay.planning.system_file import code_overrides
 from hearsay.runs.project import resolve_in_project

@@ -27,8 +27,8 @@ from hearsay.histories.cluster.event import (
     Settled,
     Stuck,
 )
+from hearsay.histories.formatting import list_names
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import list_names
 from hearsay.runs.options import RunOptions
 
 REFRESH_HZ: Final = 4

@@ -21,9 +21,9 @@ from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
 from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.runs.limits import check_number, parse_seeds, read_duration
+from hearsay.runs.pool import imap_unordered
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import exit_code_of
-from hearsay.runs.workers import imap_unordered
 
 DEFAULT_SEEDS: Final = "0..99"
 """The default of ``--then``: the seeds of the continuations ("futures") to try."""
@@ -38,7 +38,7 @@ def run_continuations(
     then: str | None,
     jobs: int,
 ) -> ExitCode:
-    """Replay a simulated run up to ``until``, then continue and judge it once per seed.
+    """Replay a simulated run up to ``until``, then continue and check it once per seed.
 
     Return the worst exit code of all futures.
     """
@@ -89,7 +89,10 @@ def run_continuations(
 
 
 class _Continuation(NamedTuple):
-    """The result of one seed; ``anomaly_name`` is the rule that its first violation breaks, or ""."""
+    """The result of one seed.
+
+    ``anomaly_name`` is the rule that its first violation breaks, or "".
+    """
 
     code: ExitCode
     anomaly_name: str

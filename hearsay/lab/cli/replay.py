@@ -10,13 +10,13 @@ from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
-from hearsay.cli.conclusion import print_run_summary
+from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.run import Plan, read_plan, simulate
 from hearsay.lab.simulated.store import write_run
-from hearsay.library.judged_run import analyze_run
+from hearsay.library.run_result import analyze_run
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 
@@ -24,10 +24,11 @@ from hearsay.runs.store import RunDirectory, RunStore
 def replay_simulated(
     original: RunDirectory, store: Path, arguments: tuple[str, ...], *, simulated_flag: bool
 ) -> ExitCode:
-    """Repeat a run in simulation as a new run, judge it, and return its exit code.
+    """Repeat a run in simulation as a new run, check it, and return its exit code.
 
     A simulated run is repeated exactly, and the two journals are compared.  A live run is
-    approximated, and the result can then be repeated exactly.  ``simulated_flag`` is ``--simulated``.
+    approximated, and the result can then be repeated exactly.  ``simulated_flag`` is
+    ``--simulated``.
     """
     console = Terminal()
     runs = RunStore(store)

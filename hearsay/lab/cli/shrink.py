@@ -13,9 +13,9 @@ from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature
 from hearsay.checker.verdict import Verdict
-from hearsay.cli.conclusion import print_run_summary
+from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.running.shrink import ShrinkOptions
-from hearsay.histories.quantities import format_count
+from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (

@@ -7,7 +7,7 @@ from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.campaign.conduct import CannotRun
+from hearsay.campaign.coordinator import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
 from hearsay.cli.planted_bugs import describe_missed_bug
@@ -23,7 +23,7 @@ CHECK_SECONDS: Final = 60.0
 def run_seeds(
     options: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int, keep: bool
 ) -> ExitCode:
-    """Run and judge every seed, and return the worst exit code of all."""
+    """Run and check every seed, and return the worst exit code of all."""
     try:
         count = len(parse_seeds(seeds))
     except BadInput as error:

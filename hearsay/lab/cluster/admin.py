@@ -49,8 +49,8 @@ class ClusterAdmin:
     async def unsafe_loss_reason(self, node: NodeId, *, stays_member: bool) -> str | None:
         """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
 
-        No cluster survives the loss of a majority. Pass ``stays_member=True`` if the node would only lose
-        its disk, and ``False`` if it would be removed from the cluster.
+        No cluster survives the loss of a majority. Pass ``stays_member=True`` if the node would
+        only lose its disk, and ``False`` if it would be removed from the cluster.
         """
         statuses = await self.statuses()
         healthy = [other for other, status in statuses.items() if not is_recovering(other, status)]

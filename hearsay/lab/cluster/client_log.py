@@ -1,6 +1,6 @@
 """Record what clients of a live run sent and received, one line each, in ``clients.jsonl``.
 
-The file is for people, and a run may lack it.  Only ``check_indexes`` judges what it holds.
+The file is for people, and a run may lack it.  Only ``check_indexes`` checks what it holds.
 """
 
 from __future__ import annotations

@@ -129,7 +129,8 @@ def _leader_waits(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses)
     yield Wait(
         leader,
         tuple(behind),
-        f"it leads term {status.term} with entries up to {_format_position(status.last)}, of which those"
+        f"it leads term {status.term} with entries up to {_format_position(status.last)},"
+        " of which those"
         f" up to {status.commit.index} are committed{reports}",
     )
 
@@ -154,7 +155,8 @@ def _follower_waits(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterato
         yield Wait(
             node,
             (leader,),
-            f"it is a {status.role} in term {status.term} and {describe_known_leader(status)}; {leader} leads term"
+            f"it is a {status.role} in term {status.term} and"
+            f" {describe_known_leader(status)}; {leader} leads term"
             f" {leader_status.term}",
         )
     if status.last != leader_status.last:

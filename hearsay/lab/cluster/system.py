@@ -28,7 +28,7 @@ from hearsay.lab.cluster.settling import (
     unsettled_reason,
 )
 from hearsay.lab.cluster.tuning import LIVE_VALUES, Tuning
-from hearsay.lab.own_faults import (
+from hearsay.lab.faults import (
     CLOCK_CUT,
     CLOCK_FAILOVER,
     GOSSIP_CUT,

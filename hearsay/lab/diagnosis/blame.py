@@ -9,6 +9,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
+from hearsay.analysis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.histories.cluster.trace import (
     Appended,
     Applied,
@@ -20,10 +21,9 @@ from hearsay.histories.cluster.trace import (
     SnapshotTaken,
     SourceChosen,
 )
+from hearsay.histories.formatting import format_seconds
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import format_seconds
-from hearsay.judging.diagnosis import NO_DIAGNOSIS, Diagnosis
-from hearsay.lab.diagnosis.traced import ClusterTraces, format_nodes, replay_log
+from hearsay.lab.diagnosis.traces import ClusterTraces, format_nodes, replay_log
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 RULE_REPORT_MISMATCH: Final = (
@@ -39,7 +39,7 @@ RULE_VOTERS_FROM_LOG: Final = (
 
 
 def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
-    """Explain why, at time ``at_ns``, a follower committed an entry that no leader had committed."""
+    """Explain why, at ``at_ns``, a follower committed an entry that no leader had committed."""
     commits = run.events(node, Committed, at_ns, at_ns)
     if not commits or any(each.leader_term is not None for each in commits):
         return NO_DIAGNOSIS
@@ -62,7 +62,8 @@ def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     conflicting = next((e for e in applied if e.index == index and e.term != term), None)
     if sender == "gossip" and conflicting is not None:
         return Diagnosis(
-            f"the committed entry {index} is of term {conflicting.term}; {node} adopted a commit point"
+            f"the committed entry {index} is of term {conflicting.term};"
+            f" {node} adopted a commit point"
             f" from gossip, although its own entry {index} is of term {term}",
             rule=RULE_GOSSIPED_COMMIT,
         )
@@ -80,8 +81,8 @@ def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     """Blame the sync source of ``node`` if it sent an entry although their logs did not match.
 
     Example: n1 sent entry 8 to n2, but entry 7 has term 3 on n1 and term 2 on n2. Only the first
-    entry that ``node`` appended at time ``at_ns`` is examined. Return ``NO_DIAGNOSIS`` if the traces show
-    no such mismatch.
+    entry that ``node`` appended at time ``at_ns`` is examined. Return ``NO_DIAGNOSIS`` if the
+    traces show no such mismatch.
     """
     for entry in run.events(node, Appended, at_ns, at_ns)[:1]:
         source = _source_of(run, node, entry)
@@ -105,7 +106,8 @@ def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
 def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> Diagnosis:
     """Find the restart or snapshot after which a node's voter set disagreed with its own log.
 
-    Search the traces of ``nodes`` up to time ``at_ns``. Return ``NO_DIAGNOSIS`` if there is no such event.
+    Search the traces of ``nodes`` up to time ``at_ns``. Return ``NO_DIAGNOSIS`` if there is no such
+    event.
     """
     voters_by_entry = {
         (entry.index, entry.term): change.voters
@@ -187,7 +189,10 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
                     nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
         outliers, *others = sorted(nodes_by_digest.values(), key=len)
         if len(outliers) == len(others) == 1 and len(others[0]) > 1:
-            message = f"{format_nodes(others[0])} agree on that snapshot; only the state of {format_nodes(outliers)} differs"
+            message = (
+                f"{format_nodes(others[0])} agree on that snapshot;"
+                f" only the state of {format_nodes(outliers)} differs"
+            )
             return Diagnosis(message, tuple(outliers))
     return NO_DIAGNOSIS
 

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
+from hearsay.analysis.diagnosis import Diagnosis
+from hearsay.analysis.inspector import Inspector
+from hearsay.analysis.messages import Messages, nearest_messages
 from hearsay.checker.base import Budget
-from hearsay.checker.transfers import check_transfers
+from hearsay.checker.leadership_transfers import check_transfers
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.judging.diagnosis import Diagnosis
-from hearsay.judging.inspector import Inspector
-from hearsay.judging.messages import Messages, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt, by_operation, check_indexes, read_attempts
 from hearsay.lab.diagnosis.exercised import count_exercised
 from hearsay.lab.diagnosis.message_capture import capture
@@ -30,7 +30,7 @@ CAPTURED_REMARK: Final = (
 
 
 class RaftInspector(Inspector):
-    """Judges and explains a live or simulated run of the built-in cluster."""
+    """Checks and explains a live or simulated run of the built-in cluster."""
 
     _captured_attempts: Mapping[int, Sequence[Attempt]] | None = None
     """The requests of the clients, once ``messages`` has seen them in a repeated simulation."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from hearsay.judging.messages import CLIENTS, Arrow
+from hearsay.analysis.messages import CLIENTS, Arrow
 from hearsay.lab.cluster.client_log import Attempt, describe_reply
 from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body

@@ -10,6 +10,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
+from hearsay.analysis.messages import CLIENTS, Arrow, Messages, nearest_messages
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -21,7 +22,6 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.judging.messages import CLIENTS, Arrow, Messages, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt
 
 WriteId: TypeAlias = tuple[str, int]

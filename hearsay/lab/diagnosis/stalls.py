@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
+from hearsay.analysis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, Voted, VoteSent
+from hearsay.histories.formatting import format_count, format_seconds, format_times
 from hearsay.histories.op import FOREVER
-from hearsay.histories.quantities import format_count, format_seconds, format_times
-from hearsay.judging.diagnosis import NO_DIAGNOSIS, Diagnosis
-from hearsay.lab.diagnosis.traced import ClusterTraces, format_nodes, last_change_ns
+from hearsay.lab.diagnosis.traces import ClusterTraces, format_nodes, last_change_ns
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 RULE_CAMPAIGN: Final = (
@@ -60,7 +60,10 @@ def diagnose_no_leader(
         if times := [p.at for p in roles[first:] if p.at <= until_ns and "candidate" in p.value]:
             candidates[node] = times[0]
     if not candidates:
-        message = f"nobody stood for election from {format_seconds(since_ns)} to {format_seconds(until_ns)}"
+        message = (
+            f"nobody stood for election from {format_seconds(since_ns)}"
+            f" to {format_seconds(until_ns)}"
+        )
         return NO_DIAGNOSIS if skewed else Diagnosis(message, at=since_ns, rule=RULE_CAMPAIGN)
     began = min(candidates.values())
     message = f"{format_nodes(candidates)} stood for election from {format_seconds(began)} on"
@@ -143,7 +146,8 @@ def diagnose_lag(
     boots = run.events(leader, Booted, 0, leadership.since_ns)[1:]
     restart = f" restarted at {format_seconds(boots[-1].at)} and" if boots else ""
     return Diagnosis(
-        f"{leader}{restart} has led term {leadership.term} since {format_seconds(leadership.since_ns)};"
+        f"{leader}{restart} has led term {leadership.term} since"
+        f" {format_seconds(leadership.since_ns)};"
         f" {format_nodes(followers)} had its whole log from {format_seconds(caught_up_ns)} on",
         at=caught_up_ns,
     )
@@ -161,7 +165,10 @@ def _diagnose_failed_pulls(
     if refusals := [each for each in failed if each.answered]:
         source, at_ns = refusals[0].source, refusals[0].at
         count = sum(each.source == source for each in refusals)
-        prefix = f"from {format_seconds(at_ns)} on, {source} told {node} {format_times(count)} that their logs differ"
+        prefix = (
+            f"from {format_seconds(at_ns)} on,"
+            f" {source} told {node} {format_times(count)} that their logs differ"
+        )
         if count > 1 and run.log(source, at_ns).get(index) == term:
             message = f"{prefix}, although {source} has {node}'s last entry, {entry}"
             return Diagnosis(message, (source,), at_ns, RULE_SEND_ENTRIES)
@@ -177,7 +184,8 @@ def _diagnose_failed_pulls(
     lag = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
     backlog = f"; it was {format_count(lag, 'entry')} behind" if lag > 0 else ""
     return Diagnosis(
-        f"from {format_seconds(failed[0].at)} on, {node} gave up {len(failed)} pulls because no answer"
+        f"from {format_seconds(failed[0].at)} on,"
+        f" {node} gave up {len(failed)} pulls because no answer"
         f" came from {format_nodes(sources)}, with no fault active{backlog}",
         sources,
         failed[0].at,
@@ -205,7 +213,8 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
     if run.events(node, PullFailed, since_ns, until_ns) or any(s.index > index for s in snapshots):
         return NO_DIAGNOSIS
     return Diagnosis(
-        f"{node} has received no entry from {source} since {format_seconds(since_ns)}, although {source} has"
+        f"{node} has received no entry from {source} since {format_seconds(since_ns)},"
+        f" although {source} has"
         f" newer ones; {node} kept waiting instead of pulling again",
         (node,),
         since_ns,

@@ -9,6 +9,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.analysis.diagnosis import (
+    NO_DIAGNOSIS,
+    Diagnosis,
+    culprit_of,
+    diagnose_by_faults,
+    op_phrase,
+)
+from hearsay.analysis.fault_context import describe_active_faults
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
@@ -23,20 +31,12 @@ from hearsay.histories.cluster.trace import (
     SnapshotInstalled,
     describe_session,
 )
+from hearsay.histories.formatting import format_times
 from hearsay.histories.history import History
 from hearsay.histories.notation import time_formatter_for
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import format_times
-from hearsay.judging.diagnosis import (
-    NO_DIAGNOSIS,
-    Diagnosis,
-    culprit_of,
-    diagnose_by_faults,
-    op_phrase,
-)
-from hearsay.judging.fault_context import describe_active_faults
 from hearsay.lab.cluster.client_log import Attempt
-from hearsay.lab.diagnosis.surroundings import NodeDiagnoser
+from hearsay.lab.diagnosis.node_anomalies import NodeDiagnoser
 
 RULE_DEFINITE_FAILURE: Final = (
     "a client may report a write as failed only if each of its requests was refused or never sent"
@@ -274,7 +274,8 @@ class TraceDiagnoser:
             return NO_DIAGNOSIS
         first, second, *_ = copies
         return Diagnosis(
-            f"{entry.node} executed {op_phrase(entry.op, describer)} as entry {first}, and again as entry"
+            f"{entry.node} executed {op_phrase(entry.op, describer)} as entry {first},"
+            " and again as entry"
             f" {second}: it did not notice that the request was repeated",
             (entry.node,),
             None if entry.node in self._node_diagnoser.skewed_nodes else copies[second],
@@ -301,7 +302,8 @@ class TraceDiagnoser:
                         and attempt.departed <= event.at <= retry.departed
                     ):
                         return Diagnosis(
-                            f"{attempt.node} forwarded {op_phrase(appends[0], describer)} under the wrong"
+                            f"{attempt.node} forwarded {op_phrase(appends[0], describer)}"
+                            " under the wrong"
                             f' client name "{event.client}"; {node} executed it as entry'
                             f" {event.index}, and so took the client's retry for a new request",
                             (attempt.node,),
@@ -331,7 +333,8 @@ class TraceDiagnoser:
         for term, node in self._applied.get(entry.index, {}).items():
             if term != entry.term:
                 return Diagnosis(
-                    f"{describer.noun_phrase(entry.op)} was lost: {entry.node} acknowledged it as entry"
+                    f"{describer.noun_phrase(entry.op)} was lost:"
+                    f" {entry.node} acknowledged it as entry"
                     f" {entry.index} of term {entry.term}, but {node} applied another entry"
                     f" at that index, of term {term}",
                     tuple(dict.fromkeys((entry.node, node))),

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, TypeAlias
 
+from msgspec import structs
+
 from hearsay.base.errors import BadOption
 from hearsay.base.names import MS
 from hearsay.base.seeds import derive_rng
@@ -36,7 +38,7 @@ def with_priorities(plan: Plan) -> Plan:
         delay_max_ns=rng.choice((50, 200, 800, 3000)) * MS,
         until_ns=healed_ns,
     )
-    network = replace(plan.simulation.network, priorities=priorities)
+    network = structs.replace(plan.simulation.network, priorities=priorities)
     return replace(plan, simulation=replace(plan.simulation, network=network))
 
 

@@ -86,8 +86,8 @@ class PlanDraft:
     """The settings of a simulated run as drawn from its seed, before its faults are planned.
 
     Attributes:
-        rare_event_probability: The probability of something unusual, such as a long delay, for each message and each
-            start of a node.
+        rare_event_probability: The probability of something unusual, such as a long delay, for each
+            message and each start of a node.
         forwarding: True if clients let any node forward their writes to the leader.
         concurrent_faults: The number of faults that may be active at the same time.
     """
@@ -215,7 +215,7 @@ def _with_stragglers(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         draft,
         # Requests must outlast the delays, or a node that lags would never catch up.
         node=draft.node | {"request_timeout_ns": 5 * election_ns, "entries_max": 256},
-        network=replace(draft.network, link_noise=link_noise),
+        network=structs.replace(draft.network, link_noise=link_noise),
         concurrent_faults=rng.choice((1, 2, 3)),
     )
 

@@ -24,7 +24,7 @@ from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, describe_ste
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
 from hearsay.lab.simulated.run import CORRECT, Plan, simulate
 from hearsay.lab.simulated.store import write_run
-from hearsay.library.judged_run import RunResult, analyze_run
+from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
@@ -108,8 +108,9 @@ def shrink_to_regression(
     """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
 
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
-    then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one run.
-    Shrinking stops early once ``is_out_of_time()`` is true.  It keeps ``signature``, or any of the plan's.
+    then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one
+    run. Shrinking stops early once ``is_out_of_time()`` is true.  It keeps ``signature``, or any of
+    the plan's.
     """
     found = failures_in(simulate(plan).verdicts(make_budget()))
     failures = [failure for failure in found if signature in ("", str(failure))]
@@ -126,7 +127,7 @@ def shrink_to_regression(
 def store_regression(
     runs: RunStore, regression: Regression, command: str, budget: Budget, *, campaign: str = ""
 ) -> RunResult:
-    """Store the shrunk run with its regression test, and judge it; ``command`` has shrunk it."""
+    """Store the shrunk run with its regression test, and check it; ``command`` has shrunk it."""
     plan = regression.plan
     arguments = () if campaign else tuple(sys.argv[1:])
     record = new_record(
@@ -169,8 +170,8 @@ def read_regression(path: Path) -> Regression:
 def pytest_file(regression: Regression, json_name: str) -> str:
     """Return the source of a pytest module for ``regression``.
 
-    The module loads the regression from a JSON file in its own directory. ``json_name`` is the name of
-    that file.
+    The module loads the regression from a JSON file in its own directory. ``json_name`` is the name
+    of that file.
     """
     steps = "\n".join(f"    {line}" for line in regression.story)
     signature = repr(str(regression.failure))[1:-1].replace('"', "'")  # It may quote a node.

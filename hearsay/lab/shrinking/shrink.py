@@ -98,8 +98,9 @@ class Shrinker:
         Args:
             failures: The failures that ``plan`` shows; shrinking preserves the earliest one.
             make_budget: Returns the budget of the checkers for one run.
-            should_continue: Called before a run; if it returns false, the search raises ``BudgetExhausted``. The
-                first runs, which turn the workload into a fixed list of calls, are exempt.
+            should_continue: Called before a run; if it returns false, the search raises
+                ``BudgetExhausted``. The first runs, which turn the workload into a fixed list of
+                calls, are exempt.
             on_run: Called after each run.
         """
         self.best = plan

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import count
 from typing import Any, Final
 
+from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base import names
@@ -183,9 +184,10 @@ def postpone(plan: Plan, index: int, unit_ns: int) -> Plan:
 
 
 def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
-    """Return the plan with the idle time before one of its events shortened to ``gap_ns`` nanoseconds.
+    """Return the plan with the idle time before one of its events shortened to ``gap_ns``.
 
-    That event is at ``event_times_ns(plan)[index]``. It and all later events move earlier accordingly.
+    That event is at ``event_times_ns(plan)[index]``. It and all later events move earlier
+    accordingly.
     """
     times = event_times_ns(plan)
     before = times[index - 1] if index else 0
@@ -286,12 +288,8 @@ def less_random_variants(plan: Plan) -> Iterator[Plan]:
     )
     changes: tuple[Mapping[str, Any], ...] = (
         {"network": CONSTANT_NETWORK},
-        {
-            "network": dataclasses.replace(
-                simulation.network, link_noise=CONSTANT_NETWORK.link_noise
-            )
-        },
-        {"network": dataclasses.replace(simulation.network, jitter=0.0)},
+        {"network": structs.replace(simulation.network, link_noise=CONSTANT_NETWORK.link_noise)},
+        {"network": structs.replace(simulation.network, jitter=0.0)},
         {"disk": _constant_disk(simulation)},
         {"clock": ClockOptions()},
         {"rare": 0.0},

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
+from hearsay.analysis.checks import run_guarded
 from hearsay.checker.availability import check_availability
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
@@ -13,7 +14,6 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import (
     NodeEvent,
 )
-from hearsay.judging.judge import run_guarded
 from hearsay.lab.simulated.backlog import check_backlog
 from hearsay.lab.simulated.guarantees import guarantees_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -25,7 +25,10 @@ def trace_checks(
     simulation: ClusterOptions | None,
     budget: Budget,
 ) -> dict[str, Callable[[], Verdict]]:
-    """Return the checks by name; ``simulation`` is ``None`` for a live run, which gets only "raft"."""
+    """Return the checks by name.
+
+    ``simulation`` is ``None`` for a live run, which gets only "raft".
+    """
     checks: dict[str, Callable[[], Verdict]] = {
         "raft": partial(check_traces, traces, budget=budget)
     }

@@ -25,7 +25,7 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.nemesis_steps import NemesisRunner
+from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.op import ProcessId
@@ -36,7 +36,7 @@ from hearsay.lab.cluster.settling import (
     pending_waits,
     unsettled_reason,
 )
-from hearsay.nemesis.parts import Controls
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import BecomesLeader, LeaderTracker, Restarts, TriggerEvent
 from hearsay.system_under_test.gossip_raft.core.client_session import (

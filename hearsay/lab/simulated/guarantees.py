@@ -30,7 +30,7 @@ ENTRY_BYTES_MIN: Final = 32
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Guarantees:
-    """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
+    """Bounds that a cluster promises to keep; ``None`` means that there is no bound to check by.
 
     Attributes:
         time_limits: The time limits for electing a leader, for an isolated leader to step down, and
@@ -48,7 +48,8 @@ NO_GUARANTEES: Final = Guarantees()
 def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
     """Return the limits on time and uncommitted entries that a simulated cluster must keep.
 
-    ``simulation`` is ``None`` for a live cluster, which has no such limits: its machine may be slow.
+    ``simulation`` is ``None`` for a live cluster, which has no such limits: its machine may be
+    slow.
     """
     if simulation is None:
         return NO_GUARANTEES
@@ -82,7 +83,8 @@ def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLi
     rounds = _election_rounds(simulation, node)
     if rounds is None:
         return None
-    # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per batch.
+    # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per
+    # batch.
     return AvailabilityLimits(
         election_ns=rounds * timeout_ns,
         step_down_ns=2 * timeout_ns + node.heartbeat_interval_ns,

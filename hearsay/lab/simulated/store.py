@@ -1,16 +1,16 @@
-"""Judge a simulated run, and store it with the same files as a live run."""
+"""Check a simulated run, and store it with the same files as a live run."""
 
 from __future__ import annotations
 
+from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, combine
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import JournalWriter, write_trace
-from hearsay.judging.asked import checkers_of
 from hearsay.lab.simulated.run import SimulationResult
-from hearsay.library.judged_run import RunResult, analyze_run
+from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis import schedule as schedules
 from hearsay.runs.provenance import new_record
 from hearsay.runs.record import RunRecord
@@ -51,7 +51,7 @@ def analyze_simulated(
     arguments: tuple[str, ...] = (),
     campaign: str = "",
 ) -> RunResult:
-    """Judge a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
+    """Check a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
     plan = simulated.plan
     verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
     if isinstance(combine(verdicts.values()), Valid) and not keep_valid:

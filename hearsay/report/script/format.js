@@ -1,4 +1,4 @@
-// Format numbers and times in the same way as hearsay/report/wording.py and histories/quantities.py.
+// Format numbers and times in the same way as hearsay/report/wording.py and histories/formatting.py.
 
 import { TIMED } from "./data.js";
 

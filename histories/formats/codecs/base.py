@@ -65,8 +65,9 @@ class KeyNames:
 class ObjectCodec:
     """The base class of codecs in which each call acts on one object, identified by a key.
 
-    A subclass says what the calls are (``decode_call``), and which answers it understands (``decode_answer``).
-    It passes every other answer on to this class, which names what it cannot use.
+    A subclass says what the calls are (``decode_call``), and which answers it understands
+    (``decode_answer``). It passes every other answer on to this class, which names what it cannot
+    use.
 
     Attributes:
         keyed: True if each entry's value is a ``[key value]`` pair (Jepsen's independent keys).
@@ -115,8 +116,8 @@ class ObjectCodec:
     ) -> Iterable[Decoded]:
         """Return what a call that ended "ok" stands for; here, a call that returns nothing.
 
-        ``argument`` and ``output`` are the values of the invocation and of the completion ``entry``,
-        without their keys.
+        ``argument`` and ``output`` are the values of the invocation and of the completion
+        ``entry``, without their keys.
 
         Raises:
             CodecError: The answer has the wrong shape for this kind of call.
@@ -153,7 +154,8 @@ class ObjectCodec:
     def unknown_function(self, invocation: HistoryEntry) -> CodecError:
         """Return the error for a function that this codec does not have."""
         return CodecError(
-            f"{invocation.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
+            f"{invocation.f!r} is not an operation of this test,"
+            f" which has {self.vocabulary}; if it "
             f"is another name for one of these, use --rename {invocation.f or 'NAME'}=NAME",
             invocation,
             "f",
@@ -166,7 +168,7 @@ def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:
 
 
 def unused_answer(argument: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
-    """Name the answer ``output``, unless it only says "done" or repeats the argument ``argument``."""
+    """Name the answer ``output``, unless it only says "done" or repeats ``argument``."""
     is_done = _is_blank(output, entry) or (is_status(output) and output is not False)
     if not is_done and not is_same(output, argument):
         yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")

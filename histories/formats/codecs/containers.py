@@ -115,8 +115,8 @@ class QueueCodec(ObjectCodec):
     that never came out.
 
     Attributes:
-        never_dequeued: The number of elements that never came out of a queue, by the entry number of the
-            invocation of its first drain of unknown outcome.
+        never_dequeued: The number of elements that never came out of a queue, by the entry number
+            of the invocation of its first drain of unknown outcome.
     """
 
     never_dequeued: Mapping[int, int] = field(default_factory=dict)

@@ -24,8 +24,8 @@ from hearsay.histories.formats.codec import (
     Vocabulary,
     unknown_field,
 )
-from hearsay.histories.formats.codecs.any import STOCK_VOCABULARY, detect_codec
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
+from hearsay.histories.formats.codecs.detect import STOCK_VOCABULARY, detect_codec
 from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
 from hearsay.histories.user_calls import (
     build_call,
@@ -87,9 +87,8 @@ class UserCallCodec:
         }
         fields = {name for entry in entries if entry.f in kinds for name in entry.unused}
         adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
-        return replace(
-            adapted, _functions_with_answers=frozenset(adapted._find_answering_functions(entries))
-        )  # noqa: SLF001
+        answering = adapted._find_answering_functions(entries)  # noqa: SLF001  It is a copy of self.
+        return replace(adapted, _functions_with_answers=frozenset(answering))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         used = {_RESULT}

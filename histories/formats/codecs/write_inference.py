@@ -134,7 +134,7 @@ def _infer_indeterminate_writes(
 def _match_writes_to_reads(
     with_answer: Sequence[WriteAttempt], reads: Sequence[ObservedValue], position: Data
 ) -> Iterator[tuple[int, Data]]:
-    """Yield each write with a read that has its value at ``position``, and its receipt elsewhere."""
+    """Yield each write with a read with its value at ``position``, and its receipt elsewhere."""
     reads_by_pair: dict[Hashable, Data] = {}
     for _, key, value in reads:
         parts = _parts(value)

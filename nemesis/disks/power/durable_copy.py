@@ -23,7 +23,7 @@ from typing import Final
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power import inodes
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES, choose_survivors, surviving_size
-from hearsay.nemesis.supervisor.call import SystemCall, WriteSpan
+from hearsay.nemesis.supervisor.system_call import SystemCall, WriteSpan
 
 PAGE_BYTES: Final = 4096
 BYTES_PER_S: Final = 50e6
@@ -38,7 +38,7 @@ _FS_IOC_GETFLAGS, _FS_SYNC_FL = 0x80086601, 8
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """``lost_sectors`` of a file's ``unsynced_sectors`` sectors are gone; with none, only a change of size is."""
+    """What a power loss took from a file; without lost sectors, only a change of its size."""
 
     lost_sectors: int
     unsynced_sectors: int

@@ -28,8 +28,8 @@ from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.disks.power.page_cache import PageCache
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
-from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, WRITES, Interference, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
+from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, Interference, SystemCall
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
 

@@ -20,8 +20,8 @@ from hearsay.nemesis.links.conditions import (
     SlowClose,
     Splitting,
 )
+from hearsay.nemesis.links.maelstrom.adapter import StdioAdapter
 from hearsay.nemesis.links.maelstrom.router import Router
-from hearsay.nemesis.links.maelstrom.station import StdioAdapter
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import Node

@@ -10,7 +10,8 @@ These laws hold for each direction:
    direction that has lost bytes delivers no more.
 4. A side is *deserted* if the other side was closed without telling it (a half-open connection).
    Everything that a deserted side sends is lost, and the connection is damaged.
-5. At most ``LinkState.buffer_max_bytes`` bytes, plus one read, are buffered; then the sender must wait.
+5. At most ``LinkState.buffer_max_bytes`` bytes, plus one read, are buffered; then the sender must
+   wait.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ from typing import TypeAlias
 
 from hearsay.nemesis.links.link_state import READ_MAX_BYTES, LinkState
 from hearsay.nemesis.links.proxy.endpoint import Endpoint
+from hearsay.nemesis.links.proxy.grpc_relay import GrpcRelay
 from hearsay.nemesis.links.proxy.http2 import RelayError
 from hearsay.nemesis.links.proxy.lines import LineRelay
-from hearsay.nemesis.links.proxy.relay import GrpcRelay
 
 Address: TypeAlias = tuple[str, int]
 
@@ -286,8 +287,8 @@ class _Pipe:
 class Connection:
     """A proxied connection: the socket accepted from a caller, and a socket to the target.
 
-    ``_client`` is the caller's endpoint and ``_server`` the target's. The callback ``on_end`` is called
-    once, when both are closed.
+    ``_client`` is the caller's endpoint and ``_server`` the target's. The callback ``on_end`` is
+    called once, when both are closed.
     """
 
     __slots__ = (

@@ -207,8 +207,8 @@ class SendQueue:
 class Hop:
     """Our end of the connection with one peer.
 
-    ``out`` collects the bytes to send to the peer. ``send_queues`` has the ``SendQueue`` of each stream on
-    which we may still send.
+    ``out`` collects the bytes to send to the peer. ``send_queues`` has the ``SendQueue`` of each
+    stream on which we may still send.
     """
 
     def __init__(self) -> None:
@@ -321,7 +321,7 @@ class Hop:
         return sum(queue.drop_queued() for queue in self.send_queues.values()) > 0
 
     def send_window_update(self, stream: int, size_bytes: int) -> None:
-        """Allow the peer to send ``size_bytes`` more bytes on a stream; stream 0 means the connection."""
+        """Let the peer send ``size_bytes`` more on a stream; stream 0 means the connection."""
         self.send_frame(WindowUpdateFrame(stream, size_bytes))
 
     def send_headers(self, stream: int, headers: Sequence[Header], *, end: bool) -> None:

@@ -44,7 +44,8 @@ class _Address(NamedTuple):
 def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
     """Return each pair of different nodes that hold the two ends of a connection, in both orders.
 
-    ``root_pids`` maps each node to the ID of its top process; all its descendants belong to the node.
+    ``root_pids`` maps each node to the ID of its top process; all its descendants belong to the
+    node.
     """
     owners = {
         inode: node

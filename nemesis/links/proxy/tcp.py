@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from hearsay.nemesis.links.link_state import READ_MAX_BYTES, LinkState
 from hearsay.nemesis.links.proxy.connection import Address, Connection
 from hearsay.nemesis.links.proxy.endpoint import refuse
+from hearsay.nemesis.links.proxy.grpc_relay import GrpcRelay
 from hearsay.nemesis.links.proxy.lines import LineRelay
 from hearsay.nemesis.links.proxy.listener import Listener
-from hearsay.nemesis.links.proxy.relay import GrpcRelay
 
 
 class Proxy:

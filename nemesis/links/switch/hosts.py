@@ -1,9 +1,9 @@
 """The network in which each node has a host of its own.
 
-Every node's host, and that of the clients, has one cable.  All cables end on the host of the
-harness.  There the switch takes the packets for other hosts off them, while the kernel serves those
-for the harness itself.  So Hearsay's own questions reach each node at its real address, whatever
-the switch drops.
+Every node's host, and that of the clients, has one veth pair.  All veth pairs end on the host of
+the harness.  There the switch takes the packets for other hosts off them, while the kernel serves
+those for the harness itself.  So Hearsay's own questions reach each node at its real address,
+whatever the switch drops.
 """
 
 from __future__ import annotations

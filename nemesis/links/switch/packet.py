@@ -107,7 +107,7 @@ def unreachable_for(datagram: Packet) -> bytes:
 
 
 def split(segment: Packet, ends: Sequence[int] = ()) -> Iterator[Packet]:
-    """Yield the data of ``segment`` in segments of ``SEGMENT_MAX_BYTES`` bytes, then any FIN by itself.
+    """Yield the data of ``segment`` in segments of ``SEGMENT_MAX_BYTES``, then any FIN by itself.
 
     With ``ends``, the data is also split at each of these offsets, and stops at the last.
     """

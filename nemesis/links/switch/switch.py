@@ -29,7 +29,7 @@ _BACKLOG_MAX_FRAMES: Final = 50_000
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """Where a host is plugged in: the host's IPv4 address, and a socket made by ``open_packet_socket``."""
+    """A port of the switch: a host's IPv4 address, and a socket made by ``open_packet_socket``."""
 
     address: str
     socket: socket.socket

@@ -4,8 +4,8 @@ These laws hold:
 
 1. Nothing is delivered during a cut, not even what was delayed before it, and nothing is answered.
 2. Only ``Lossy`` and ``SlowClose`` change the order of a connection's segments, or of datagrams.
-3. At most ``HELD_MAX_BYTES`` bytes are held, or a second's worth on a throttled link, plus one packet.
-   Further packets are dropped, as by a router.
+3. At most ``HELD_MAX_BYTES`` bytes are held, or a second's worth on a throttled link, plus one
+   packet. Further packets are dropped, as by a router.
 4. TCP waits twice as long after each loss, so a connection would stay dead long after a cut. Its
    last lost segments are therefore delivered when the cut ends, as if they had been sent again.
 5. A connection that was *broken* carries nothing more. Each of its segments is answered with a

@@ -53,8 +53,8 @@ class ClientRules:
     def is_duplicate(self, sequence: int, last_sequence: int) -> bool:
         """Return whether the request numbered ``sequence`` is a repeat.
 
-        ``last_sequence`` is the highest sequence number seen from the same client. Each client numbers its
-        requests in increasing order (Ongaro 2014, 6.3).
+        ``last_sequence`` is the highest sequence number seen from the same client. Each client
+        numbers its requests in increasing order (Ongaro 2014, 6.3).
         """
         return sequence <= last_sequence
 
@@ -133,9 +133,9 @@ class ClientRules:
     def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:
         """Return how long the leader's lease lasts, in nanoseconds.
 
-        ``follower_lease`` is the time for which followers refuse to elect another leader. The lease must
-        expire first, even if their clocks are faster by the maximum drift: lease * (1 + drift) <
-        promise (Ongaro 2014, 6.4.1).
+        ``follower_lease`` is the time for which followers refuse to elect another leader. The lease
+        must expire first, even if their clocks are faster by the maximum drift: lease * (1 + drift)
+        < promise (Ongaro 2014, 6.4.1).
         """
         return Nanos(follower_lease * (PPM - clock_drift_max_ppm) // PPM)
 

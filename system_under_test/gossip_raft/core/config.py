@@ -73,8 +73,8 @@ class NodeConfig:
             without news of it, direct or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
             as unreachable; with 0, suspicion is enough.
-        heartbeats: See ``HeartbeatMode``. Plain heartbeats require ``ReplicationShape.STAR``, because they would
-            not relay the log positions of chained followers to the leader.
+        heartbeats: See ``HeartbeatMode``. Plain heartbeats require ``ReplicationShape.STAR``,
+            because they would not relay the log positions of chained followers to the leader.
         shape: See ``ReplicationShape``.
         children_max: The most nodes that should pull from one node; ``None`` means no limit.
         depth_max: The most hops between a node and the leader in a chain; ``None`` means no limit.

@@ -15,8 +15,10 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
-from hearsay.system_under_test.gossip_raft.core.leadership.changes import MembershipChanges
 from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
+from hearsay.system_under_test.gossip_raft.core.leadership.membership_changes import (
+    MembershipChanges,
+)
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, results_digest
@@ -59,8 +61,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
 from hearsay.system_under_test.gossip_raft.core.replication.pull_server import PullServer
+from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
-from hearsay.system_under_test.gossip_raft.core.replication.replication import Puller
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
 from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
@@ -83,8 +85,8 @@ class Node:
     """A consensus node. Input enters by ``step`` and ``tick``, output leaves by ``take_ready``.
 
     1. The output is a batch of effects, a ``Ready``. The host carries them all out, in order,
-       before giving the node more input. It calls ``on_persisted`` and ``apply`` where the effects say
-       so.
+       before giving the node more input. It calls ``on_persisted`` and ``apply`` where the effects
+       say so.
     2. The host keeps calling ``take_ready`` until it gets a ``Ready`` whose ``is_last`` is true.
     3. ``now`` never goes back.
     4. After an ``InvariantViolation`` the node is unusable: none of its effects may be carried out.

@@ -61,8 +61,8 @@ class Ready(Struct, frozen=True):
     """A batch of effects that the host must carry out for a node, in this order:
 
     1. The trace events in ``state_events`` are recorded. They say what the node did in memory.
-    2. ``persist`` reaches stable storage, and the event ``persisted_event`` is recorded. Then the host
-       calls ``node.persisted()``; only now may the node count itself towards a majority.
+    2. ``persist`` reaches stable storage, and the event ``persisted_event`` is recorded. Then the
+       host calls ``node.persisted()``; only now may the node count itself towards a majority.
     3. The trace events in ``send_events`` are recorded, then ``messages`` are sent. They come after
     the
        write because an answer promises durability (Ongaro 2014, section 3.8).

@@ -339,7 +339,8 @@ class Rules(ClientRules):
         """Return how long to wait before repeating a pull that should be answered immediately.
 
         We wait for ``estimate``, an upper estimate of the source's response time (RFC 6298), but at
-        least for ``minimum`` and at most for ``maximum``. Without an estimate, we wait for ``maximum``.
+        least for ``minimum`` and at most for ``maximum``. Without an estimate, we wait for
+        ``maximum``.
         """
         return maximum if estimate is None else min(max(estimate, minimum), maximum)
 
@@ -375,16 +376,17 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether to answer a waiting pull now, because we have news for the puller.
 
-        ``puller_last`` is the puller's log end, and ``puller_term`` its term; ``last`` and ``term`` are ours.
+        ``puller_last`` is the puller's log end, and ``puller_term`` its term; ``last`` and ``term``
+        are ours.
         """
         return last != puller_last or term != puller_term
 
     def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
         """Return whether the sync source holds the puller's last entry (PROTOCOL rule 4).
 
-        ``puller_last`` is that entry's position, and ``found`` the source's position at the same index, if
-        any. ``matched`` says whether both logs ended with the same entry when the pull arrived. A
-        correct node ignores it, because the source's log may have changed since.
+        ``puller_last`` is that entry's position, and ``found`` the source's position at the same
+        index, if any. ``matched`` says whether both logs ended with the same entry when the pull
+        arrived. A correct node ignores it, because the source's log may have changed since.
         """
         del matched
         return puller_last == found
@@ -524,7 +526,8 @@ class Rules(ClientRules):
         """Return whether we may vote in ``term``.
 
         A node that lost its disk has forgotten its votes. So it does not vote while it recovers,
-        and later only in terms above ``recovery_term``, the term in which it recovered (PROTOCOL D8.6).
+        and later only in terms above ``recovery_term``, the term in which it recovered (PROTOCOL
+        D8.6).
         """
         return not recovering and term > recovery_term
 
@@ -563,9 +566,9 @@ class Rules(ClientRules):
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
         The sender may have been added by an entry that we lack, so we accept the message if its
-        highest term (``seen_term``) is not above ours (Ongaro 2014, 4.1). But a removed node must not
-        depose a live leader (4.2.3). So we accept a higher term only if there is no live leader,
-        and the sender's log end (``sender_last``) is newer than ours (PROTOCOL D12).
+        highest term (``seen_term``) is not above ours (Ongaro 2014, 4.1). But a removed node must
+        not depose a live leader (4.2.3). So we accept a higher term only if there is no live
+        leader, and the sender's log end (``sender_last``) is newer than ours (PROTOCOL D12).
         """
         return seen_term <= term or (not has_live_leader and sender_last > own_last)
 

@@ -203,7 +203,7 @@ class ForwardsAsNew(Rules):
 
 
 class LeaseAfterSleep(Rules):
-    """The leader judges its lease by the time of its last tick.
+    """The leader checks its lease by the time of its last tick.
 
     Mechanism: after a pause, the process answers a read before it looks at the clock again.
         (Kleppmann 2016 describes the same for locks.)

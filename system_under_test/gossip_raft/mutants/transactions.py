@@ -126,8 +126,9 @@ def _reverse_steps(command: LogCommand) -> LogCommand:
 def _drop_earlier_appends(command: LogCommand, later_keys: set[str]) -> LogCommand:
     """Drop each append in ``command`` that is followed by another append to the same key.
 
-    ``LosesAppendsInBatch`` calls this on a request's commands from last to first. The set ``later_keys``
-    holds the keys that later commands append to; this command's keys are added to it.
+    ``LosesAppendsInBatch`` calls this on a request's commands from last to first. The set
+    ``later_keys`` holds the keys that later commands append to; this command's keys are added to
+    it.
     """
     if isinstance(command, Append):
         is_lost = command.key in later_keys

@@ -18,7 +18,12 @@ from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.processes.own import PARENT_HELP, die_with_parent, fail, notify_ready
+from hearsay.system_under_test.processes.parent import (
+    PARENT_HELP,
+    die_with_parent,
+    fail,
+    notify_ready,
+)
 from hearsay.system_under_test.processes.signals import on_termination
 
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")

@@ -13,8 +13,8 @@
 ``"members": ["n0", ...]`` names the first members of the cluster if not all nodes are; the others
 join when they are added with AdministerRPC.
 
-Every mistake is a ``ConfigurationError`` that names the file and the field. Unknown fields are
-mistakes, too.
+Every error is a ``ConfigurationError`` that names the file and the field. Unknown fields are
+errors, too.
 """
 
 from __future__ import annotations
@@ -260,7 +260,8 @@ class _JsonObject:
     def address(self) -> str:
         """Return the field ``address`` as host:port.
 
-        Read all other fields first: this method also calls ``reject_unknown_fields``, which rejects unread fields.
+        Read all other fields first: this method also calls ``reject_unknown_fields``, which rejects
+        unread fields.
         """
         text = self.text("address")
         self.reject_unknown_fields()

@@ -53,8 +53,9 @@ LONG_DELAY_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
 """The longest time for which a rare network event (``ClusterOptions.rare``) blocks a link.
 
-With probability ``LONG_DELAY_PROBABILITY``, a rare event delays one message by up to ``LONG_DELAY_MAX_NS``. Otherwise
-it makes the message's link drop everything for up to ``BURST_MAX_NS``.
+With probability ``LONG_DELAY_PROBABILITY``, a rare event delays one message by up to
+``LONG_DELAY_MAX_NS``. Otherwise it makes the message's link drop everything for up to
+``BURST_MAX_NS``.
 """
 QUEUE_MAX_NS: Final = 2_000 * MS
 """A message that would wait longer than this to pass a throttled link is lost."""
@@ -83,7 +84,10 @@ class NetworkOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _ActiveCondition:
-    """An imposed condition; ``counters_before`` has its links' counters at the time it was imposed."""
+    """An imposed condition.
+
+    ``counters_before`` has its links' counters at the time it was imposed.
+    """
 
     links: frozenset[Link]
     condition: Condition
@@ -326,8 +330,8 @@ class SimulatedNetwork:
     ) -> None:
         """Impose ``condition`` on ``links``.
 
-        ``clients`` names the clients that are connected now. ``HalfOpen`` and ``ConnectionLimit`` need
-        that, because they treat existing connections differently from new ones.
+        ``clients`` names the clients that are connected now. ``HalfOpen`` and ``ConnectionLimit``
+        need that, because they treat existing connections differently from new ones.
         """
         self._imposed.append(
             _ActiveCondition(frozenset(links), condition, self._copy_counters(links))

@@ -171,8 +171,8 @@ class Route:
     """The current state of one directed link: its latency, conditions and counters.
 
     ``is_healthy`` means that no fault applies, so a message only has its normal latency.
-    ``may_drop_replies`` means that replies on this link may be dropped, because the link that carries
-    their requests has a ``DROP_REPLY`` fault.
+    ``may_drop_replies`` means that replies on this link may be dropped, because the link that
+    carries their requests has a ``DROP_REPLY`` fault.
     """
 
     __slots__ = (
@@ -314,9 +314,9 @@ def _add_condition(
     """Add ``condition`` to ``impairment``, the combined effect of the conditions on a link.
 
     Whenever a link's conditions change, its impairment is built anew, and ongoing state is copied
-    from the old one, ``previous``. For example, a connection limit (``ConnectionLimit``) keeps the senders
-    that it has admitted. A new ``ConnectionLimit`` or ``HalfOpen`` starts from ``connected``, the senders
-    that have a connection now.
+    from the old one, ``previous``. For example, a connection limit (``ConnectionLimit``) keeps the
+    senders that it has admitted. A new ``ConnectionLimit`` or ``HalfOpen`` starts from
+    ``connected``, the senders that have a connection now.
     """
     match condition:
         case Refusing():

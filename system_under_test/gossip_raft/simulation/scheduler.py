@@ -42,7 +42,7 @@ class Scheduler:
         return self._sequence - len(self._heap)
 
     def call_at(self, time_ns: int, callback: Callback, argument: Any = None) -> None:
-        """Arrange for ``callback(argument)`` to be called at ``time_ns``, which must not be in the past."""
+        """Schedule ``callback(argument)`` for ``time_ns``, which must not be in the past."""
         assert time_ns >= self.now, f"cannot schedule at {time_ns}: the time is already {self.now}"
         self._sequence += 1
         heappush(self._heap, (time_ns, self._sequence, callback, argument))

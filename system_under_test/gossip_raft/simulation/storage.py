@@ -34,7 +34,7 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
 INCARNATIONS_PER_REBUILD: Final = 1_000_000
-"""A node whose disk is rebuilt for the n-th time gets the incarnation ``n * INCARNATIONS_PER_REBUILD``.
+"""After its n-th rebuild, a node has the incarnation ``n * INCARNATIONS_PER_REBUILD``.
 
 No node restarts this many times, so the new incarnation exceeds all earlier ones.
 """

@@ -20,7 +20,7 @@ FINAL = 100
 
 
 def check(narrative: str) -> Verdict:
-    """Judge calls such as "a commit x 5, b list x 5", one after the other; "end" begins the last.
+    """Check calls such as "a commit x 5, b list x 5", one after the other; "end" begins the last.
 
     A commit that ends in "?" is never answered, and one that ends in "!" is refused.
     """

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
@@ -19,7 +20,6 @@ from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, R
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
-from hearsay.judging.check_spec import CheckOptions, check_spec_of
 from tests.ops import op_of
 
 GOOD = {

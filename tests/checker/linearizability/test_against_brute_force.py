@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
-from hearsay.checker.linearizability.explanation.minimal import shrink_history
+from hearsay.checker.linearizability.explanation.shrink import shrink_history
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Failed, Ok, Value

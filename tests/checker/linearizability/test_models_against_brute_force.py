@@ -13,7 +13,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
-from hearsay.checker.linearizability.explanation.minimal import shrink_history
+from hearsay.checker.linearizability.explanation.shrink import shrink_history
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search

@@ -51,7 +51,7 @@ def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, 
         else:
             found.append(monitor.record_invocation(op.process, op.call, at))
         most = max(most, monitor.pending_count())
-    # One more call, after all others, lets the monitor judge the last answers.
+    # One more call, after all others, lets the monitor check the last answers.
     found.append(monitor.record_invocation(ProcessId(0), history.ops[0].call, FOREVER))
     return any(found), most
 

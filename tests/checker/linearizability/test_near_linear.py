@@ -1,7 +1,7 @@
 """The near-linear algorithms agree with a brute-force check wherever they give an answer.
 
 Each data type (queue, set ...) gets ten times as many small histories as the option ``--histories``
-says. That is affordable because they are judged in batches.
+says. That is affordable because they are checked in batches.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.linearizability.near_linear.choose import MODELS, dispatch, dispatch_all
+from hearsay.checker.linearizability.near_linear.dispatch import MODELS, dispatch, dispatch_all
 from hearsay.checker.model import Model
 from hearsay.histories.call import Scalar
 from hearsay.histories.columns import Int64s, to_columns
@@ -86,7 +86,7 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
 
 
 def _answers(batch: Sequence[History], name: str) -> list[Answer[PatternCounterexample]]:
-    """Judge all histories in one pass, combined into one in which each has a separate key.
+    """Check all histories in one pass, combined into one in which each has a separate key.
 
     Each answer refers to operations by their index in their own history.
     """

@@ -17,10 +17,10 @@ from hearsay.checker.linearizability.weaker.conditions import (
 from hearsay.checker.model import Inconsistent, is_sum_model, is_value_model
 from hearsay.checker.models.catalogue import MODELS, identify_stock_model
 from hearsay.checker.models.counter import Counter
+from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
-from hearsay.checker.models.shortcuts import prepare_model
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.notation_parser import parse_history

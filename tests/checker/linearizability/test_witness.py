@@ -22,7 +22,7 @@ SHAPES = (Shape(ops=8), Shape(ops=20, processes=4), Shape(ops=20, processes=4, u
 def test_every_witness_is_a_linearization(
     name: str, easy_states_max: int, histories: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # With a low limit, the near-linear algorithms and the kernel have to find the witness.
+    # With a low limit, the near-linear algorithms and the JIT function have to find the witness.
     monkeypatch.setattr("hearsay.checker.linearizability.check.EASY_STATES_MAX", easy_states_max)
     vocabulary = VOCABULARIES[name]
     model = vocabulary.model(name)

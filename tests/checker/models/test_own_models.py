@@ -27,7 +27,7 @@ from hearsay import (
     Workload,
     Write,
 )
-from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -35,7 +35,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
     NoSuchCondition,
     WeakerChecker,
 )
-from hearsay.checker.models import shortcuts
+from hearsay.checker.models import preparation
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.snapshot import Snapshot
@@ -390,7 +390,7 @@ MISTAKES: dict[str, dict[str, Callable[..., Any]]] = {
 @pytest.mark.parametrize("problem", MISTAKES)
 def test_a_mistake_names_the_users_line(problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
     if problem == "did not return within":
-        monkeypatch.setattr(shortcuts, "STEP_MAX_S", 0.1)
+        monkeypatch.setattr(preparation, "STEP_MAX_S", 0.1)
     model = type("Mine", (Model,), {"initial": 0, **MISTAKES[problem]})()
     with pytest.raises(UserCodeFailed, match=rf"Mine.*{problem}.*test_own_models\.py:\d+"):
         check(serial((Count(), 1)), model)

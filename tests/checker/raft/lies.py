@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from hearsay.checker.raft.findings import Invariant as Rule
+from hearsay.checker.raft.violations import Invariant as Rule
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,

@@ -9,8 +9,8 @@ from typing import Final, get_args
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_traces
+from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.falsify import Falsified, Run, falsify

@@ -14,9 +14,9 @@ from msgspec import structs
 
 from hearsay.base.names import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import SuspectedViolations, record_polls
+from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.poll import (

@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import random
 
-from hearsay.checker.raft.findings import TraceRef
 from hearsay.checker.raft.prefix import (
     Prefix,
     common_prefix,
@@ -11,6 +10,7 @@ from hearsay.checker.raft.prefix import (
     has_prefix,
     prefix_at,
 )
+from hearsay.checker.raft.violations import TraceRef
 from hearsay.histories.cluster.trace import Stopped
 
 HERE = TraceRef("n0", 1, Stopped(at=0, reason=""))

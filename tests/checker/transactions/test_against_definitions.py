@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.transactions.polygraph import knowledge, visibility
+from hearsay.checker.transactions.polygraph import causal_order, visibility
 from tests.checker.transactions.differential import (
     VISIBILITY,
     against_brute_force,
@@ -45,7 +45,7 @@ def test_clocks_tell_what_each_transaction_knew(
 ) -> None:
     # Use vector clocks even for small histories.
     monkeypatch.setattr(visibility, "VECTOR_CLOCK_TXNS_MIN", 0)
-    monkeypatch.setattr(knowledge, "BLOCK_BYTES", 1)
+    monkeypatch.setattr(causal_order, "BLOCK_BYTES", 1)
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 8 * depth for level in VISIBILITY), counts
     assert all(counts[f"{level}: holds"] > 120 * depth for level in VISIBILITY), counts

@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 
 from hearsay.checker.base import no_deadline
+from hearsay.checker.transactions.common_jit import RW, WR, WW
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask
-from hearsay.checker.transactions.kernels import RW, WR, WW
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 
 pytestmark = pytest.mark.deep

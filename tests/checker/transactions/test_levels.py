@@ -33,7 +33,7 @@ def judged(
     initial: Value = None,
     budget: Budget | None = None,
 ) -> Verdict:
-    """Judge transactions, separated by slashes, that run at once or as one session."""
+    """Check transactions, separated by slashes, that run at once or as one session."""
     lines = []
     for at, txn in enumerate(txns.split(" / ")):
         process, began = (0, 10 * at) if is_session else (at, 0)

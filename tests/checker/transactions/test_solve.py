@@ -15,9 +15,9 @@ from benchmarks.transactions import skewed
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, no_deadline
 from hearsay.checker.transactions.check import check, columns_of
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
-from hearsay.checker.transactions.kernels import PROCESS, REALTIME
 from hearsay.checker.transactions.polygraph import solve
 from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.problem import Polygraph, accesses_of, polygraph_of

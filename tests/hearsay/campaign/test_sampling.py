@@ -1,4 +1,4 @@
-"""A campaign of random live runs: what it chooses, in which order, and how it judges them."""
+"""A campaign of random live runs: what it chooses, in which order, and how it checks them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign import work
-from hearsay.campaign.conduct import CannotRun, Coordinator, open_campaign
+from hearsay.campaign import job_runner
+from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.coverage import coverage_of
 from hearsay.campaign.jobs import Job, RunJob, ShrinkJob, WorkerSettings
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
@@ -29,7 +29,7 @@ from hearsay.web.campaign_page import render_campaign_page
 from tests.checker.verdicts import valid
 from tests.commands import hearsay
 from tests.hearsay.campaign.findings import failing, ran, shrunk
-from tests.hearsay.campaign.test_conduct import Nobody
+from tests.hearsay.campaign.test_coordinator import Nobody
 from tests.hearsay.library.test_shrink import store as store  # noqa: PLC0414  A fixture.
 from tests.hearsay.library.test_shrink import story
 from tests.processes import ROOT
@@ -276,11 +276,11 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
     recovered = {**made.verdicts, "liveness": valid()}
     made = dataclasses.replace(made, events=(*made.events, *ended), verdicts=recovered)
-    monkeypatch.setattr(work, "make_run", lambda *_, **__: made)
+    monkeypatch.setattr(job_runner, "make_run", lambda *_, **__: made)
     place = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
     )
-    result = work.run_job(place, RunJob(task=task))
+    result = job_runner.run_job(place, RunJob(task=task))
     assert isinstance(result, TaskResult)
     assert (result.verdict, result.effective, result.has_failed) == (verdict, reached, True)
     assert (store.root / result.run / "journal.jsonl").is_file()
@@ -303,7 +303,7 @@ def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     )
     task, failed = tasks_of(spec, 0, record.choices)[0], store.find("latest").path
     name = f"{failed.parent.name}/{failed.name}"
-    result = work.run_job(
+    result = job_runner.run_job(
         place,
         ShrinkJob(
             task=task, signature="linearizable: nonlinearizable: value-from-nowhere", run=name

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from hearsay.campaign.code_under_test import CodeUnderTest
-from hearsay.campaign.for_ci import markdown
 from hearsay.campaign.groups import group_findings
 from hearsay.campaign.junit import junit
-from hearsay.campaign.known import KnownFailure
+from hearsay.campaign.known_failures import KnownFailure
+from hearsay.campaign.markdown import markdown
 from hearsay.campaign.records import CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary import EndReason, Summary, is_finished, read_summary, summarize

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from hearsay import RunResult
 from hearsay.base.names import Nanos
+from hearsay.campaign.job_runner import verdict_in_campaign
 from hearsay.campaign.records import EXIT_CODES, NO_EFFECT
-from hearsay.campaign.work import verdict_in_campaign
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.cluster.event import FaultBegan

@@ -35,8 +35,8 @@ def ended(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[int, str]
     folder = tmp_path_factory.mktemp("ended")
     script = f"""
 import contextlib, io, json, os, sys, tempfile, typer
-import hearsay.cli.failures
-import hearsay.cli.inspecting.catalogues as catalogues
+import hearsay.cli.errors
+import hearsay.cli.inspecting.faults as catalogues
 from hearsay.cli.main import app, main
 from hearsay.base.errors import BadInput, EnvironmentFailure
 

@@ -27,7 +27,7 @@ from hearsay.driver.effects import (
     Undo,
     WriteEvent,
 )
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, NodeDied, Note, Settled
 from hearsay.histories.op import FOREVER, ProcessId

@@ -15,7 +15,7 @@ from msgspec import UNSET
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker
 from hearsay.histories.call import Call, Failed, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note

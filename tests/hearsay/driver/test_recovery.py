@@ -15,10 +15,10 @@ from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import AwaitSettled, HealCluster
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.op import ProcessId
-from hearsay.histories.services import CONNECT_TIMEOUT_PREFIX
+from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX
 from hearsay.workloads.generators.base import Calls, Stagger
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState

@@ -1,4 +1,4 @@
-"""A directory of traces is judged without a run, and nothing in it is passed over in silence."""
+"""A directory of traces is checked without a run, and nothing in it is passed over in silence."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.library import shrink
-from hearsay.library.judged_run import RunResult, analyze_run
+from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of

@@ -15,7 +15,7 @@ from hearsay import Settling
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import SETTLE_MARGIN, Driver
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked, JournalHeader, Note, Settled
@@ -25,9 +25,9 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import history_of
 from hearsay.live.executor import LiveRun
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import HealAll
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.schedule import Schedule, TimedFault
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.nodes.lag import LagTracker

@@ -32,7 +32,7 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode, TransferLeadership
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Follower, Leader, Named

@@ -16,12 +16,12 @@ import pytest
 import hearsay
 from hearsay import Call, Controlled, Node, Ok, Outcome, Read, RunResult, System, in_steps
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.mistakes import UserCodeFailed
-from hearsay.campaign import jobs, work
+from hearsay.base.user_errors import UserCodeFailed
+from hearsay.campaign import job_runner, jobs
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
-from hearsay.cli.failures import explain_failure
+from hearsay.cli.errors import explain_failure
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.live import run as live
 from hearsay.live.system import LiveSystem
@@ -261,7 +261,9 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
     monkeypatch.setattr("hearsay.library.run.run_live", broken)
-    ran = work.run_job(place, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={})))
+    ran = job_runner.run_job(
+        place, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={}))
+    )
     assert isinstance(ran, TaskResult)
     assert ran.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence

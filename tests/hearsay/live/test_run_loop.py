@@ -7,19 +7,19 @@ from functools import partial
 
 import pytest
 
+from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checks import run_checks
+from hearsay.analysis.harness_stalls import check_discounting_stalls
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
 from hearsay.driver.effects import Effect, Inject
-from hearsay.driver.fault_times import FaultTime
+from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed, Note
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
-from hearsay.judging.check_spec import CheckOptions, check_spec_of
-from hearsay.judging.harness_stalls import check_discounting_stalls
-from hearsay.judging.judge import run_checks
 from hearsay.live.run_loop import TICK_NS, RunLoop, stalled_ns
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import after, virtual_run

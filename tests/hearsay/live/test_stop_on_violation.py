@@ -10,7 +10,7 @@ from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.model import Model
-from hearsay.checker.models import shortcuts
+from hearsay.checker.models import preparation
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.driver import Phase
@@ -89,7 +89,7 @@ class Spinning(Model[int]):
 
 
 def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shortcuts, "STEP_MAX_S", 0.2)
+    monkeypatch.setattr(preparation, "STEP_MAX_S", 0.2)
     reasons: list[str] = []
     monitor = LinearizabilityMonitor(Spinning(), Budget())
     stopper = StopOnViolation(Onlooker(), monitor, reasons.append)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Any, Final
 
+from hearsay.analysis.messages import Arrow, Messages
 from hearsay.base.names import Nanos
-from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
+from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from tests.ops import op_of
 

@@ -1,4 +1,4 @@
-"""Invented runs that look real, to judge how a report looks and how large it may get."""
+"""Invented runs that look real, to check how a report looks and how large it may get."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
+from hearsay.analysis.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
+from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.call import (
     Append,
@@ -26,7 +27,6 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, replace_fields
-from hearsay.judging.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.report.data import CheckResult, ReportData
 from tests.checker.verdicts import valid
 from tests.fake_system import cuts_in

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from hearsay.analysis.stored_run import Analysis, analyze
 from hearsay.checker.base import Budget
-from hearsay.judging.analysis import Analysis, analyze
 from hearsay.lab.diagnosis import inspector
 from hearsay.lab.diagnosis.inspector import CAPTURED_REMARK
 from hearsay.lab.exploration.swarm import sample_plan

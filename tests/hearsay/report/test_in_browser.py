@@ -11,12 +11,12 @@ from typing import Any, TypeAlias
 import pytest
 from playwright.sync_api import Browser, expect, sync_playwright
 
+from hearsay.analysis.messages import Arrow, Messages
 from hearsay.base.names import SECOND, Nanos
 from hearsay.histories.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
-from hearsay.judging.messages import Arrow, Messages
 from hearsay.report.data import ReportData
 from hearsay.report.node_logs import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render

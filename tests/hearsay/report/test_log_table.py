@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.checker.two_logs import ExcerptEntry, LogDiff, LogExcerpt
+from hearsay.checker.log_diff import ExcerptEntry, LogDiff, LogExcerpt
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
 from hearsay.report.log_diff import log_diff_lines, log_diff_rows

@@ -16,7 +16,7 @@ import pytest
 from hearsay.base.errors import ReportError
 from hearsay.base.names import Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.life import Boot, ClusterTimeline, Leadership, Point, ProcessExit
+from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note

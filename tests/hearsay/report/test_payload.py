@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.names import Nanos
-from hearsay.checker.raft.life import Boot, ProcessExit
+from hearsay.checker.raft.timeline import Boot, ProcessExit
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.cluster.event import FaultBegan

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.base.names import Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.findings import Invariant
+from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import JournalHeader, Note
 from hearsay.histories.notation_parser import parse_history

@@ -18,9 +18,9 @@ from hearsay.runs.option_types import SECONDS
 from hearsay.runs.options import OPTIONS, RunOption, RunOptions
 from hearsay.runs.parsing import parse_options
 from hearsay.runs.workload_file import client_options_of, workload_of
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
-from hearsay.workloads.peers import WORKLOAD_ALIASES
 
 EVERY = RunOptions(
     workload="append",

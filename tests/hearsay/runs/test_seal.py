@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.analysis.stored_run import analyze
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid
-from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.store import RunDirectory, RunStore

@@ -9,7 +9,7 @@ from pkgutil import resolve_name
 
 import pytest
 
-from hearsay.cli.waiting import EXPLAINING_MESSAGE
+from hearsay.cli.check_progress import EXPLAINING_MESSAGE
 from hearsay.lab.cluster.requests import consistencies_of
 from hearsay.runs.parsing import READ_MODES
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS

@@ -1,4 +1,4 @@
-"""Users' workloads and checkers: how they are found, run and judged, and their mistakes."""
+"""Users' workloads and checkers: how they are found, run and checked, and their errors."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ import pytest
 
 import hearsay
 from hearsay import Anomaly, Call, History, Ok, Op, Read, Workload, Write, option
+from hearsay.analysis.checks import run_checker, run_checks
 from hearsay.base.errors import BadInput
-from hearsay.base.mistakes import UserCodeFailed
 from hearsay.base.names import Nanos
-from hearsay.checker import functions
+from hearsay.base.user_errors import UserCodeFailed
+from hearsay.checker import function_checker
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.op import ProcessId
-from hearsay.judging.judge import run_checker, run_checks
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_system
@@ -299,7 +299,7 @@ def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
     def rule(history: History) -> list[Anomaly]:
         return [Anomaly("wrong", "it is wrong", ops=history.ops)] if finds else []
 
-    checkers: Any = {"search": Search(), "rule": functions.FunctionChecker("rule", rule)}
+    checkers: Any = {"search": Search(), "rule": function_checker.FunctionChecker("rule", rule)}
     budget = Budget(on_violation=lambda: lambda: True)
     verdicts = run_checks(checkers, one_read(1), budget)
     assert (list(verdicts), is_late) == (["search", "rule"], [finds])
@@ -326,7 +326,7 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
 def test_mistake_in_a_checker_is_no_verdict(
     checker: Any, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(functions, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(function_checker, "TIMEOUT_S", 0.2)
     with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
         verdict_of(checker)
 

@@ -29,7 +29,7 @@ HOUR = 3_600 * SECOND
 SLOW = Drifting(-500_000)
 LAUNCHER = """
 import os, sys
-from hearsay.system_under_test.processes.hand_over import submit
+from hearsay.system_under_test.processes.seccomp import submit
 submit(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
 os.execvp(sys.argv[3], sys.argv[3:])
 """

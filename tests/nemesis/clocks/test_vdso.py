@@ -12,7 +12,7 @@ import pytest
 
 from hearsay.nemesis.clocks import leased_time
 from hearsay.nemesis.clocks.vdso import CLOCKS, STUB, UnknownLayout, plan_patch
-from hearsay.nemesis.supervisor.executable import sections
+from hearsay.nemesis.supervisor.elf import sections
 
 ORIGINS = [0] * len(CLOCKS)
 CODE_AT = 0x400

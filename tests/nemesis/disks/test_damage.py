@@ -25,7 +25,7 @@ from hearsay.nemesis.disks import crash_points, disks
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
-from hearsay.nemesis.faults.operator import RemoveNode
+from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.planning.system_file import load_system

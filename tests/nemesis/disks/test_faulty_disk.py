@@ -12,8 +12,8 @@ from hearsay.base.names import Nanos
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.evidence import Evidence
-from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import Hold
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.supervised import supervised
 
 pytestmark = pytest.mark.live

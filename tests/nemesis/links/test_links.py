@@ -1,7 +1,8 @@
 """Tests of how the proxies tell whether a fault took effect.
 
 For example, a pause took effect only if the proxies saw no traffic from the paused node. A cut
-cannot take effect if the nodes have never used the proxies, so imposing it raises ``IneffectiveFault``.
+cannot take effect if the nodes have never used the proxies, so imposing it raises
+``IneffectiveFault``.
 """
 
 from __future__ import annotations

@@ -16,8 +16,8 @@ import pytest
 
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
-from hearsay.nemesis.supervisor.call import RENAMES, SYNCS, SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
+from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, SystemCall
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S, eventually
 from tests.supervised import supervised

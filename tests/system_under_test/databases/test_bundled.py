@@ -10,7 +10,7 @@ import pytest
 
 from hearsay import Node
 from hearsay.base.errors import BadInput
-from hearsay.base.mistakes import BUNDLED_DIR, UserException, call_with_timeout
+from hearsay.base.user_errors import BUNDLED_DIR, UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test import programs
 from hearsay.system_under_test.definition import with_settings

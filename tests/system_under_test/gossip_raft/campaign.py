@@ -10,7 +10,7 @@ from hearsay.base.names import MS, SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import CORRECT, SimulationResult, simulate
 from hearsay.nemesis.plan import Pace
 from hearsay.planning.faults import plan_faults

@@ -25,7 +25,7 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.switch.hosts import HostNetwork, hosts_unsupported_reason
-from hearsay.runs.workers import imap_unordered
+from hearsay.runs.pool import imap_unordered
 from hearsay.system_under_test.hosts.host import HARNESS, on_host, run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 from hearsay.system_under_test.processes import linux

@@ -1,4 +1,4 @@
-"""A run polls its nodes in every life, and is judged by the stored polls."""
+"""A run polls its nodes in every life, and is checked by the stored polls."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from hearsay.system_under_test.processes.tree import TreeProcess
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
 FAMILY = """
 import os, signal, sys
-from hearsay.system_under_test.processes.own import become_subreaper
+from hearsay.system_under_test.processes.parent import become_subreaper
 
 become_subreaper()
 ready, told = os.pipe()

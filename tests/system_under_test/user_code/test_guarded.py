@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from hearsay import Add, Append, Clients, Dequeue, Enqueue, Replicated, Txn
-from hearsay.base.mistakes import UserCodeFailed
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.call import (
     Call,
     CompareAndSet,

@@ -83,6 +83,6 @@ def simulate(
 
 
 def history_of(calls: Iterable[SimulatedCall]) -> History:
-    """Return simulated calls as a history, to be judged."""
+    """Return simulated calls as a history, to be checked."""
     in_order = sorted(calls, key=lambda call: call.invoked)
     return History(tuple(Op(index=at, **call._asdict()) for at, call in enumerate(in_order)))

@@ -1,4 +1,4 @@
-"""The search for a linearization in compiled kernels, for histories that are long or hard.
+"""The search for a linearization in JIT functions, for histories that are long or hard.
 
 The idea
 --------
@@ -72,7 +72,7 @@ These rows are kept after each event, with the bits of c, b and a from left to r
   b, so c still waits for the state 1.  The other linearizes b and then a, and now c fits too.  The
   bit of b is cleared in both rows, as its slot is free again.  The bit of a stays, as a is still
   open.  (The order "a, c, b" fits too, but ends in the state 2, which nobody reads.  "b, a, c" has
-  linearized the same operations, so it is at least as good: rule 7 in ``kernel.py``.)
+  linearized the same operations, so it is at least as good: rule 7 in ``breadth_first.py``.)
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
@@ -92,13 +92,13 @@ A search goes through them in this order:
 * ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
   It also has the transitions of texts and sets; ``steps.py`` gets those of other
   models on demand.
-* ``problem.py`` lists all arrays that the kernels share.
-* ``engine.py`` decides how many configurations to keep, and gives the kernel more memory or model
-  steps when it needs them.
+* ``problem.py`` lists all arrays that the JIT functions share.
+* ``engine.py`` decides how many configurations to keep, and gives the JIT function more memory or
+  model steps when it needs them.
 * ``depth_first.py`` is the depth-first search.
-* ``kernel.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
+* ``breadth_first.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
   operation after a row, and ``rows.py``, which compares rows and stores them.
 
-The kernels run as plain Python, for a debugger or ``print``, if ``NUMBA_DISABLE_JIT=1`` is in the
-environment.  Numpy then warns of overflows in a hash function, which are intended.
+The JIT functions run as plain Python, for a debugger or ``print``, if ``NUMBA_DISABLE_JIT=1`` is in
+the environment.  Numpy then warns of overflows in a hash function, which are intended.
 """

@@ -19,8 +19,8 @@ class CompiledCounterexample(NotLinearizable):
         row: The op's position in ``Operations``.  All rows here are such positions.
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
-        dead_ends: A pair for each possible state at that point: the state's number, and the rows of a
-            linearization that leads to it (empty unless the search recorded it).
+        dead_ends: A pair for each possible state at that point: the state's number, and the rows of
+            a linearization that leads to it (empty unless the search recorded it).
         excerpt: The rows and ops of a time interval that has no linearization from any initial
             value, if the violation was found that way.
         has_all_dead_ends: True if ``dead_ends`` has all states that were possible.

@@ -51,7 +51,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Budget
-from hearsay.checker.kernels.jit import noalloc_inner_jit, noalloc_jit
+from hearsay.checker.jit.decorators import noalloc_inner_jit, noalloc_jit
 from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.search.compiled.counterexample import (
     CompiledCounterexample,
@@ -191,8 +191,8 @@ def _is_done(problem: DfsProblem, row: Int64s, op: int) -> bool:
 def _flip(problem: DfsProblem, row: Int64s, op: int) -> None:
     """Flip the bit that marks ``op`` as linearized in the configuration ``row``.
 
-    The bits form a ring buffer. Once all earlier ops are linearized too, ``_linearize_reads`` flips this bit
-    back, so that a later op can use it.
+    The bits form a ring buffer. Once all earlier ops are linearized too, ``_linearize_reads`` flips
+    this bit back, so that a later op can use it.
     """
     i = op % problem.bits.size
     row[_DONE + (i >> 6)] ^= bit_of(i)
@@ -349,8 +349,8 @@ def _next_successor(mode: int, problem: DfsProblem, memory: DfsMemory) -> int:
 def advance(mode: int, problem: DfsProblem, memory: DfsMemory, until: int) -> int:
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
-    On the first call, ``memory.scratch`` must hold the initial configuration. The search pauses when
-    its total count of configurations reaches ``until``.
+    On the first call, ``memory.scratch`` must hold the initial configuration. The search pauses
+    when its total count of configurations reaches ``until``.
     """
     scalars = memory.scalars
     while scalars[EXPLORED] < until:
@@ -366,7 +366,7 @@ def advance(mode: int, problem: DfsProblem, memory: DfsMemory, until: int) -> in
         bucket = _find_bucket(memory, memory.scratch)
         if not memory.buckets[bucket] and scalars[POOL_SIZE] == memory.pool.shape[0]:
             return POOL_FULL
-        if scalars[DEPTH]:  # The kernel lacked neither steps nor memory: no retry is needed.
+        if scalars[DEPTH]:  # The JIT function lacked neither steps nor memory: no retry is needed.
             memory.choice[scalars[DEPTH] - 1] += 1
         if not memory.buckets[bucket]:
             _push(memory, bucket, deadline)

@@ -8,7 +8,7 @@ from typing import Any, Final, Generic
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import jit
+from hearsay.checker.jit.decorators import jit
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
@@ -97,7 +97,8 @@ class Encoded(Generic[State]):
         states: The model's state for each state number; None for a counter, whose numbers are sums.
             A number past the end of this list stands for many states. For example, all strings that
             are not a prefix of any read's answer share one number.
-        steps: The model's step function on state numbers; None if the kernel needs no callback.
+        steps: The model's step function on state numbers; None if the JIT function needs no
+            callback.
     """
 
     operations: Operations
@@ -128,7 +129,7 @@ def encode(
     rows = np.flatnonzero(columns.outcome != _FAILED)
     model_type: type = type(model)
     per_element = per_element and model_type is SetModel and not (columns.f[rows] == _READ).any()
-    # Ignore the argument if it only names a mutex's owner, or an element that is judged by itself.
+    # Ignore the argument if it only names a mutex's owner, or an element that is checked by itself.
     kind, first = _kinds(
         columns, rows, ops, by_argument=not per_element and model_type is not Mutex
     )
@@ -206,9 +207,10 @@ def _encode_counter(
 ) -> tuple[int, list[tuple[int, int]]] | None:
     """Encode a counter: return its initial value, and (value afterwards, amount added) per op.
 
-    "Add 2 -> 7" gives (7 + ``_COUNTER_OFFSET``, 2): all values are shifted to make them positive. An op that
-    does not reveal the value gives (``ANY``, 2). Return None if an answer is not a possible value,
-    or if the counter could reach ``_COUNTER_OFFSET`` in size. ``count`` is the length of the history.
+    "Add 2 -> 7" gives (7 + ``_COUNTER_OFFSET``, 2): all values are shifted to make them positive.
+    An op that does not reveal the value gives (``ANY``, 2). Return None if an answer is not a
+    possible value, or if the counter could reach ``_COUNTER_OFFSET`` in size. ``count`` is the
+    length of the history.
     """
     first = model.initial_sum
     pairs: list[tuple[int, int]] = []

@@ -1,8 +1,9 @@
 """Run the compiled searches, and decide how many configurations they keep.
 
-The kernels return to this module when they need more memory, or a state transition from the Python
-model. The depth-first search goes first, and then alternates with the breadth-first search until
-one of them finishes. A *traced* search, which records the linearization, is breadth first only.
+The JIT functions return to this module when they need more memory, or a state transition from the
+Python model. The depth-first search goes first, and then alternates with the breadth-first search
+until one of them finishes. A *traced* search, which records the linearization, is breadth first
+only.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.search.compiled import kernel
+from hearsay.checker.linearizability.search.compiled import breadth_first
 from hearsay.checker.linearizability.search.compiled.counterexample import (
     CompiledCounterexample,
     count_completed_before,
@@ -138,10 +139,10 @@ def decide(
 def _decide_each(
     operations: Operations, object_id: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[CompiledCounterexample]:
-    """Judge several objects separately, and return the worst answer, without a linearization.
+    """Check several objects separately, and return the worst answer, without a linearization.
 
-    ``object_id`` has the object number of each op. For most objects, setting up a search costs more than
-    running it. So one short depth-first search tries many objects together. If it finds no
+    ``object_id`` has the object number of each op. For most objects, setting up a search costs more
+    than running it. So one short depth-first search tries many objects together. If it finds no
     linearization, the group is halved, down to single objects.
     """
     assert not traced, "objects that are judged separately have no joint linearization to record"
@@ -149,7 +150,7 @@ def _decide_each(
     undecided: Undecided | None = None
     object_of_op = object_id.astype(np.int64)
     count = int(object_of_op.max(initial=0)) + 1
-    # An indeterminate op would overlap all later objects, so its object is judged last, and alone.
+    # An indeterminate op would overlap all later objects, so its object is checked last, and alone.
     object_of_op[np.isin(object_of_op, object_of_op[operations.completed == FOREVER])] += count
     pending = [np.argsort(object_of_op, kind="stable")] if object_of_op.size else []
     while pending:
@@ -235,7 +236,7 @@ class _OutOfBudget(Exception):
 
 
 class _BeamSearch:
-    """One breadth-first beam search: the kernel's arrays, and checkpoints to retry from."""
+    """One breadth-first beam search: the JIT function's arrays, and checkpoints to retry from."""
 
     def __init__(
         self,
@@ -325,7 +326,8 @@ class _BeamSearch:
         """Run the beam search; return ``FINISHED``, or ``STUCK`` for a proven violation.
 
         A dead end proves nothing if configurations were dropped on the way. The search then retries
-        from a recent checkpoint with a wider beam, and as a last resort calls ``_search_exhaustively``.
+        from a recent checkpoint with a wider beam, and as a last resort calls
+        ``_search_exhaustively``.
         """
         width = _INITIAL_WIDTH
         attempts = 0
@@ -380,9 +382,9 @@ class _BeamSearch:
     def _refute_by_excerpt(self, history: Operations, row: int) -> CompiledCounterexample | None:
         """Look for a violation in short excerpts of the history; return its proof, or None.
 
-        The search is stuck at the completion of op number ``row``. With look-ahead (``look_ahead``),
-        a later answer may be the cause, so the excerpts extend past that completion. Without it,
-        they end there, and the proof names that op.
+        The search is stuck at the completion of op number ``row``. With look-ahead
+        (``look_ahead``), a later answer may be the cause, so the excerpts extend past that
+        completion. Without it, they end there, and the proof names that op.
         """
         for size in _EXCERPT_SIZES:
             rows, part = cut_excerpt(history, row, size, size_after=size if self.look_ahead else 0)
@@ -397,12 +399,12 @@ class _BeamSearch:
         return None
 
     def _advance(self, width: int, until: int) -> int:
-        """Run the kernel up to event ``until`` (-1: the end); return its status code.
+        """Run the JIT function up to event ``until`` (-1: the end); return its status code.
 
         Supply memory and state transitions on demand. ``width`` is the beam width; 0 is unlimited.
         """
         while True:
-            status = kernel.advance(
+            status = breadth_first.advance(
                 self._mode,
                 self._layout.problem,
                 self._window,
@@ -470,7 +472,7 @@ class _BeamSearch:
         memory.frontier[:rows] = snapshot.frontier
         memory.frontier_trail[:rows] = snapshot.trail
         self._window = _new_window(self._layout, self._words)
-        kernel.rebuild_window(self._mode, self._layout.problem, self._window, snapshot.event)
+        breadth_first.rebuild_window(self._mode, self._layout.problem, self._window, snapshot.event)
 
     # -- memory
 
@@ -563,7 +565,7 @@ def _new_window(layout: Layout, words: int) -> Window:
 
 
 def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
-    # The kernel needs at least this much room for orders to expand a single row.
+    # The JIT function needs at least this much room for orders to expand a single row.
     trail_entries = (64 * ((layout.slots + 63) // 64) + layout.lanes + 2) ** 2
     trails = max(_INITIAL_TRAILS, 4 * trail_entries) if traced else 1
     return Memory(

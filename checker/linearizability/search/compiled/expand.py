@@ -1,15 +1,15 @@
 """Compute the successors of a row (a configuration) by linearizing one more operation.
 
 The package's docstring shows the layout of a row. "Rule 6" and the like are the pruning rules
-listed in ``kernel.py``. Editing this file does not invalidate numba's cache of compiled kernels:
-see ``rows.py``.
+listed in ``breadth_first.py``. Editing this file does not invalidate numba's cache of JIT
+functions: see ``rows.py``.
 """
 
 from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import noalloc_inner_jit
+from hearsay.checker.jit.decorators import noalloc_inner_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     GOAL,
@@ -37,8 +37,8 @@ from hearsay.histories.columns import Int64s
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
     """Return whether the op in ``slot`` need not wait for the previous op of its process.
 
-    It must wait until that op (``Problem.predecessor``) has taken effect in the configuration ``row``. A
-    *slot* is the bit position of an op in flight.
+    It must wait until that op (``Problem.predecessor``) has taken effect in the configuration
+    ``row``. A *slot* is the bit position of an op in flight.
     """
     before = np.int64(problem.predecessor[window.slot_op[slot]])
     return before < 0 or is_linearized(problem, window, before, row)
@@ -108,11 +108,11 @@ def _has_pending_write(problem: Problem, window: Window, row: Int64s, value: int
 def _is_dead_end(problem: Problem, window: Window, row: Int64s, overwritten: int) -> bool:
     """Return whether the configuration ``row`` is doomed because it has overwritten a value.
 
-    ``overwritten`` is that value. The result is true if some op still has to see it, and no op can write
-    it again before that op completes (rule 8 in ``kernel.py``).
+    ``overwritten`` is that value. The result is true if some op still has to see it, and no op can
+    write it again before that op completes (rule 8 in ``breadth_first.py``).
     """
-    # ``prior_writes <= installed`` means that no further write of the value is invoked before the op
-    # returns, so the op depends on the writes invoked so far.
+    # ``prior_writes <= installed`` means that no further write of the value is invoked before the
+    # op returns, so the op depends on the writes invoked so far.
     installed = window.write_count[overwritten]
     next_reader = problem.reader_offset[overwritten] + window.read_count[overwritten]
     wanted = (
@@ -137,8 +137,8 @@ def _linearize_unread_writes(problem: Problem, window: Window, row: Int64s) -> N
     """Mark all unread writes in flight as linearized in the configuration ``row``.
 
     A write is unread if no op can have seen its value. The caller is about to linearize a write
-    that overwrites them, so they do no harm here and need not be tried later (``kernel.py``, rule
-    7).
+    that overwrites them, so they do no harm here and need not be tried later (``breadth_first.py``,
+    rule 7).
     """
     for word in range(window.masks.shape[1]):
         unread = window.masks[UNREAD, word] & ~row[1 + word]
@@ -237,8 +237,8 @@ def expand(
 ) -> bool:
     """Extend the configuration ``memory.pool[i]`` by one op, in every possible way.
 
-    Add the results to ``memory.pool``, and return false if the pool is full. ``returning_op`` is the op
-    whose completion is being processed.
+    Add the results to ``memory.pool``, and return false if the pool is full. ``returning_op`` is
+    the op whose completion is being processed.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
@@ -276,8 +276,8 @@ def expand(
 def _is_first_of_kind(window: Window, row: Int64s, slot: int) -> bool:
     """Return whether the op in ``slot`` may come next among the waiting ops of its kind.
 
-    Among ops with the same call and answer, the first to complete goes first (``kernel.py``, rule
-    6).
+    Among ops with the same call and answer, the first to complete goes first (``breadth_first.py``,
+    rule 6).
     """
     for word in range(window.masks.shape[1]):
         if window.preferred[slot, word] & ~row[1 + word]:
@@ -343,7 +343,8 @@ def _has_answered_equivalent(
     """Return whether an answered op can do the job of the indeterminate ``op``.
 
     It must have the same call, be able to come next in the configuration ``memory.pool[i]``, and
-    lead to the same state, ``after``. The answered op is then preferred (rule 6 in ``kernel.py``).
+    lead to the same state, ``after``. The answered op is then preferred (rule 6 in
+    ``breadth_first.py``).
     """
     row = memory.pool[i]
     for word in range(window.masks.shape[1]):

@@ -1,4 +1,4 @@
-"""Turn encoded operations into the events that the kernel goes through.
+"""Turn encoded operations into the events that the JIT function goes through.
 
 Everything that depends only on time is computed here once, in O(n log n). Invocations and
 completions (the *events*) are numbered in time order. Each answered op gets a *slot* (a bit
@@ -14,7 +14,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import inner_jit, jit
+from hearsay.checker.jit.decorators import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     EXPIRE,
@@ -33,9 +33,9 @@ _NEVER: Final = 2**31 - 1
 _EARLY_MAX: Final = 8
 """A limit on the answered writes that straddle the start of an excerpt of the history.
 
-Such a write (or compare-and-set) took effect either before or during the excerpt (see ``cut_excerpt``).
-The search tries both cases, so each write doubles its work. If there are more than this, they are
-all treated as indeterminate instead.
+Such a write (or compare-and-set) took effect either before or during the excerpt (see
+``cut_excerpt``). The search tries both cases, so each write doubles its work. If there are more
+than this, they are all treated as indeterminate instead.
 """
 
 
@@ -66,7 +66,7 @@ class Operations:
             have taken effect before it.
         value_count: The number of distinct values of a register, which are numbered from 0.
         steps: The precomputed state transitions, if any.
-        object_id: Each op's object number, if several objects are judged together.
+        object_id: Each op's object number, if several objects are checked together.
     """
 
     mode: int
@@ -105,7 +105,7 @@ class Operations:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """A history, converted to the arrays (``problem``) that the breadth-first kernel reads.
+    """A history, converted to the arrays (``problem``) that the breadth-first JIT function reads.
 
     ``rows`` maps each op of ``problem`` to its index in the original ``Operations``. A
     configuration needs room for ``slots`` answered ops in flight, and for ``lanes`` counters, each
@@ -124,8 +124,8 @@ def cut_excerpt(
     """Cut a *stretch*, a short excerpt, out of the history; return its op indices and its ops.
 
     It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
-    to include before that completion, and ``size_after`` the number of completions after it. An op in
-    flight at the start is allowed to take effect before the stretch; one in flight at the end
+    to include before that completion, and ``size_after`` the number of completions after it. An op
+    in flight at the start is allowed to take effect before the stretch; one in flight at the end
     counts as indeterminate. If the stretch has no linearization from any initial value, the whole
     history has none.
     """
@@ -184,7 +184,7 @@ def concatenate_objects(operations: Operations, rows: Int64s, objects: Int64s) -
 
 
 def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
-    """Convert the operations to the arrays that the breadth-first kernel reads.
+    """Convert the operations to the arrays that the breadth-first JIT function reads.
 
     Args:
         operations: The history of one object, as numbers.
@@ -207,7 +207,7 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
 
 
 def lay_out_dfs(operations: Operations) -> DfsProblem:
-    """Convert the operations to the arrays that the depth-first kernel reads."""
+    """Convert the operations to the arrays that the depth-first JIT function reads."""
     rows = np.flatnonzero((operations.completed != FOREVER) | (operations.observer == 0))
     part = operations if rows.size == operations.kind.size else operations.select(rows)
     begun, ended = _events(part)
@@ -495,7 +495,7 @@ def _look_ahead(
     """Compute the tables that tell the search when it must not overwrite a register's value.
 
     It must not if a later read returned that value, and no write can restore it before that read
-    completes (rule 8 in ``kernel.py``). Return three arrays, which ``Problem`` describes:
+    completes (rule 8 in ``breadth_first.py``). Return three arrays, which ``Problem`` describes:
     ``prior_writes``, ``reader_offset`` and ``min_prior_writes``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
@@ -520,8 +520,9 @@ def _fill_look_ahead(
 ) -> None:
     """Count for each read the writes that it may have seen; a cas counts as a read and a write.
 
-    For a read of 5, ``prior_writes`` receives the number of writes of 5 invoked before the read ended.
-    ``min_prior_writes`` receives the suffix minima: if the reads of 5 have the counts 2, 1, 3, it gets 1, 1,
+    For a read of 5, ``prior_writes`` receives the number of writes of 5 invoked before the read
+    ended. ``min_prior_writes`` receives the suffix minima: if the reads of 5 have the counts 2, 1,
+    3, it gets 1, 1,
     3. That tells the search whether some future read of 5 depends on the writes invoked so far.
     """
     installed = np.zeros(reader_offset.size, dtype=np.int32)

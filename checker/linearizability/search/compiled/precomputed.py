@@ -66,8 +66,8 @@ def precompute(
 ) -> Precomputed | None:
     """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
 
-    ``examples`` has one op for each distinct pair of call and answer. ``per_element`` says that the model
-    is a set whose elements are judged as objects of their own.
+    ``examples`` has one op for each distinct pair of call and answer. ``per_element`` says that the
+    model is a set whose elements are checked as objects of their own.
     """
     if type(model) is Text:
         return _text_transitions(examples, model)

@@ -1,4 +1,4 @@
-"""The arrays that the kernels share, and names for the indices and codes in them."""
+"""The arrays that the JIT functions share, and names for the indices and codes in them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ It stands in ``Problem.put``, the array that otherwise holds the state that an o
 REGISTER: Final = 0
 COUNTER: Final = 1
 TABLE: Final = 2
-"""The kernel mode for general models, whose state transitions are looked up in a hash table.
+"""The JIT function mode for general models, whose state transitions are looked up in a hash table.
 
 The other modes are ``REGISTER`` (an op sets the state) and ``COUNTER`` (an op adds to it).
 """
@@ -39,7 +39,7 @@ spilling from one into the next.
 
 
 class Problem(NamedTuple):
-    """The history as numbers, which the kernels only read.
+    """The history as numbers, which the JIT functions only read.
 
     A configuration tracks each answered op in flight by a bit, whose position is the op's *slot*.
     Indeterminate ops with equal calls form a *group*. A configuration only counts how many of them
@@ -56,15 +56,16 @@ class Problem(NamedTuple):
         return_event: The event at which it returns.
         predecessor: The previous op of its process if that ended just as this one began, else -1.
         has_successor: True if another op has it as ``predecessor``.
-        is_unread: True if it is a write whose value no op can have seen (rule 7 in ``kernel.py``).
+        is_unread: True if it is a write whose value no op can have seen (rule 7 in
+            ``breadth_first.py``).
         prior_writes: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
         call_id: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        min_prior_writes: One entry per reader, in order of invocation: the minimum ``prior_writes`` of this
-            reader and all later readers of the value.
+        min_prior_writes: One entry per reader, in order of invocation: the minimum ``prior_writes``
+            of this reader and all later readers of the value.
         reader_offset: The index in ``min_prior_writes`` at which the value's entries begin.
     Per group:
         member_offset: The offset of the group's ops in ``members``.
@@ -101,7 +102,7 @@ class Window(NamedTuple):
     Per slot:
         slot_op: The op, or -1.
         preferred: A bit set of the slots whose ops have the same call and answer, but complete
-            earlier. Those ops are linearized first (rule 6 in ``kernel.py``).
+            earlier. Those ops are linearized first (rule 6 in ``breadth_first.py``).
     masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``UNREAD`` and ``TIED`` below.
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
@@ -143,7 +144,7 @@ concurrent, but must be linearized in the order in which the process made them.
 
 
 class Memory(NamedTuple):
-    """The state of the breadth-first search, in arrays, so that the kernel can pause and resume.
+    """The state of the breadth-first search, in arrays, so that it can pause and resume.
 
     ``frontier`` has the configurations that explain the events so far, one row each; the package's
     docstring shows a row. ``pool`` has the configurations made while handling the current op's
@@ -183,13 +184,15 @@ class DfsProblem(NamedTuple):
     """The history as read-only arrays for the depth-first search, which guesses a linearization.
 
     Per answered op, in the order of invocation:
-        invoke_event, return_event: The positions of its invocation and completion in the time order of events.
+        invoke_event, return_event: The positions of its invocation and completion in the time order
+            of events.
         predecessor: The previous op of its process if that ended just as this one began, else -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
         member_offset: The index at which the group's ops begin in the other ``member_`` arrays.
     Per op in these groups, in the order of invocation:
-        member_invoke_event, member_predecessor, member_kind: Like ``invoke_event``, ``predecessor`` and ``op_kind``.
+        member_invoke_event, member_predecessor, member_kind: Like ``invoke_event``, ``predecessor``
+            and ``op_kind``.
     Per kind (ops with the same call and answer):
         need, put: The state before and after, such as 1 and 5 for "cas 1 to 5"; see ``rows.step``.
 
@@ -214,10 +217,10 @@ class DfsMemory(NamedTuple):
     """Everything that the depth-first search remembers.
 
     ``pool`` has all configurations visited so far. ``deadline`` has for each of them the earliest
-    completion among the ops that are not linearized yet. ``buckets`` is a hash table of pool indices
-    plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` says what to
-    try next at each stack entry: an answered op, or a group of equal indeterminate ops. The other
-    arrays are as in ``Memory``.
+    completion among the ops that are not linearized yet. ``buckets`` is a hash table of pool
+    indices plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` says
+    what to try next at each stack entry: an answered op, or a group of equal indeterminate ops. The
+    other arrays are as in ``Memory``.
     """
 
     scalars: Int64s
@@ -248,7 +251,7 @@ GOALS: Final = 6  # Pool rows with the flag GOAL.
 EXPLORED: Final = 7  # Configurations made since the search began.
 STAMP: Final = 8  # The number of this return, for ``Memory.stamps``.
 TRAILS: Final = 9  # Entries in use in ``trail_op`` and ``trail_parent``.
-MISSES: Final = 10  # Steps that the kernel lacked.
+MISSES: Final = 10  # Steps that the JIT function lacked.
 TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN_STEPS: Final = 13  # Steps of the model in the table.
@@ -258,11 +261,11 @@ DEADLINE: Final = 16  # The latest deadline that the depth-first search has reac
 SCALAR_COUNT: Final = 17
 """The length of the arrays ``Memory.scalars`` and ``DfsMemory.scalars``."""
 
-# The status codes, which say why a kernel returned.
+# The status codes, which say why a JIT function returned.
 FINISHED: Final = 0  # All events are explained.
 STUCK: Final = 1  # No row can linearize the op that returns.
 POOL_FULL: Final = 2  # The pool needs more rows.
 STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
-PAUSED: Final = 4  # The kernel has done the requested amount of work.
+PAUSED: Final = 4  # The JIT function has done the requested amount of work.
 TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.
-TRUNCATING: Final = 6  # The kernel is about to drop configurations for the first time.
+TRUNCATING: Final = 6  # The JIT function is about to drop configurations for the first time.

@@ -2,11 +2,11 @@
 
 A configuration is stored as a *row* of 64-bit words, which the package's docstring shows. New rows
 are collected in the *pool*, ``Memory.pool``. The numbered pruning rules are listed in
-``kernel.py``.
+``breadth_first.py``.
 
-Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
-and tests work around that (``hearsay/base/kernel_cache.py``).  In any other program, touch
-``kernel.py`` after a change in this file.
+Numba recompiles a cached JIT function only if the file that defines it has changed.  Hearsay's
+commands and tests work around that (``hearsay/base/jit_cache.py``).  In any other program, touch
+``breadth_first.py`` after a change in this file.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.kernels.jit import inner_jit, jit, noalloc_inner_jit, noalloc_jit
+from hearsay.checker.jit.decorators import inner_jit, jit, noalloc_inner_jit, noalloc_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     COUNTER,
@@ -85,13 +85,13 @@ def step(
     """Apply an operation of this kind to ``state``, and return the next state.
 
     Return ``_BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
-    transition is not known yet; it is then noted in ``memory.misses``, for the kernel's caller to
-    get from the Python model.
+    transition is not known yet; it is then noted in ``memory.misses``, for the JIT function's
+    caller to get from the Python model.
 
     For a register, "cas 1 to 5" has ``problem.need[kind]`` 1 and ``problem.put[kind]`` 5. A write
-    has the need ``ANY``, and a read has the put ``ANY``. A put of ``LOOKUP`` means that the next state
-    is looked up in ``memory``. If ``mode`` is ``COUNTER``, the put is added to the state, and the
-    need is compared with the new sum.
+    has the need ``ANY``, and a read has the put ``ANY``. A put of ``LOOKUP`` means that the next
+    state is looked up in ``memory``. If ``mode`` is ``COUNTER``, the put is added to the state, and
+    the need is compared with the new sum.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
@@ -129,7 +129,7 @@ def _dominates(window: Window, better: Int64s, worse: Int64s, words: int) -> boo
     """Return whether the configuration ``better`` makes the configuration ``worse`` redundant.
 
     The caller has checked that they have the same state and have linearized the same answered
-    writes. Two conditions remain (rules 4 and 9: see ``kernel.py``):
+    writes. Two conditions remain (rules 4 and 9: see ``breadth_first.py``):
 
     - ``better`` has linearized every read that ``worse`` has.
     - For each indeterminate op that is still unused in ``worse``, ``better`` has an unused op that
@@ -151,7 +151,7 @@ def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) 
 
     Both are configurations, and an op is *left* if it is not linearized yet. For example, if
     ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 9
-    in ``kernel.py``).
+    in ``breadth_first.py``).
     """
     # ``slack`` counts, per lane of writes, how many more ``better`` has left than ``worse``, minus
     # the writes that must stand in for a compare-and-set to the same value.
@@ -177,8 +177,8 @@ def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) 
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
-    Configurations that ``row`` makes redundant are marked ``DOMINATED``. Return the new index in the
-    pool, -1 if ``row`` is itself redundant, or -2 if the pool is full.
+    Configurations that ``row`` makes redundant are marked ``DOMINATED``. Return the new index in
+    the pool, -1 if ``row`` is itself redundant, or -2 if the pool is full.
 
     Args:
         flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PASSED``.
@@ -300,7 +300,7 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
 
 @inner_jit
 def _mark(memory: Memory, new_index: Int32s, trail: int) -> None:
-    """Mark one linked list of ops as in use: the mark phase of the garbage collector ``compact_trails``.
+    """Mark one linked list of ops as in use: the mark phase of ``compact_trails``.
 
     Follow ``memory.trail_parent`` from the index ``trail``, and set ``new_index[i]`` to 0 for each
     index i on the way. Unmarked indices have -1.

@@ -46,7 +46,7 @@ def search_compiled(
     needs memory only for the ops in flight at one time, unless ``traced`` asks it to record the
     linearization.
     """
-    # Objects that are judged separately have no common order, and no first impossible answer.
+    # Objects that are checked separately have no common order, and no first impossible answer.
     encoded = encode(ops, model, columns, per_element=looks_ahead and not traced)
     answer = decide(
         encoded.operations, budget, step=encoded.steps, traced=traced, look_ahead=looks_ahead
@@ -128,7 +128,7 @@ class Refuter(Generic[State]):
         self._row_of = np.full(len(ops), -1, dtype=np.int64)
         self._row_of[self._encoded.rows] = np.arange(self._encoded.rows.size)
         self.work = 0
-        """The effort so far: 1 per op or configuration, ``MODEL_STEP_COST`` per call of the model."""
+        """The effort so far: 1 per op or configuration, ``MODEL_STEP_COST`` per model call."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
         """Return whether the ops at these sorted positions are a violation; None if unknown."""
@@ -153,7 +153,7 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
 def _with_printable_ends(
     encoded: Encoded[State], counterexample: CompiledCounterexample
 ) -> CompiledCounterexample:
-    """Return ``counterexample`` with only those final states (``dead_ends``) that a report can print.
+    """Return ``counterexample`` with only those ``dead_ends`` that a report can print.
 
     A state number past the end of ``encoded.states`` cannot be printed, because it stands for many
     model states at once, such as all strings that are not a prefix of any read's answer.

@@ -25,13 +25,15 @@ Step: TypeAlias = Callable[[int, int], int]
 INITIAL_STEPS: Final = 1 << 12
 MISSES_MAX: Final = 1 << 12
 MODEL_STEP_COST: Final = 50
-"""A kernel can try about this many configurations in the time of one call of the Python model."""
+"""Compiled code tries about this many configurations in the time of one call of the model."""
 
 _Table = TypeVar("_Table", Memory, DfsMemory)
 
 
 def add_missing_steps(memory: _Table, kinds: int, step: Step) -> _Table:
-    """Ask the model for the transitions that the kernel lacked; return ``memory`` with them added.
+    """Ask the model for the transitions that the JIT function lacked.
+
+    Return ``memory`` with them added.
 
     ``kinds`` is the number of distinct (call, answer) pairs among the ops.
     """
@@ -49,7 +51,7 @@ def add_missing_steps(memory: _Table, kinds: int, step: Step) -> _Table:
 def add_known_steps(memory: _Table, known: KnownSteps | None) -> _Table:
     """Load precomputed state transitions into ``memory``, and return it.
 
-    If ``known`` is None, the kernel will instead ask for each transition when it needs it.
+    If ``known`` is None, the JIT function will instead ask for each transition when it needs it.
     """
     memory.scalars[DEFAULT_STATE] = LOOKUP if known is None else known.default
     return memory if known is None else _add_steps(memory, known.keys, known.values)

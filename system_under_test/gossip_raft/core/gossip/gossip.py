@@ -7,9 +7,9 @@ from typing import Final
 
 from hearsay.base.names import Nanos, NodeId
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
+from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.gossip.peer_versions import PeerVersions
 from hearsay.system_under_test.gossip_raft.core.gossip.rtt import RttEstimator
-from hearsay.system_under_test.gossip_raft.core.gossip.suspicion import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.messages import (
     HEARTBEAT,
     PEER_MESSAGES,
@@ -273,10 +273,10 @@ class Gossip:
     def envelope(self, target: NodeId, request: RequestId, body: Body) -> Message:
         """Return a ``Message`` for another node, with ``body``, our term and our gossip.
 
-        Call ``refresh_own_record`` first, to update our own gossip record. The message normally carries that
-        record, and any other records that the target may lack. In the mode ``HeartbeatMode.PLAIN`` it
-        carries only our record, but a heartbeat reply still says which version of the target's
-        record we hold.
+        Call ``refresh_own_record`` first, to update our own gossip record. The message normally
+        carries that record, and any other records that the target may lack. In the mode
+        ``HeartbeatMode.PLAIN`` it carries only our record, but a heartbeat reply still says which
+        version of the target's record we hold.
         """
         state = self._state
         own = self.records[state.id]

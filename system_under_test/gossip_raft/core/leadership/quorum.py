@@ -21,7 +21,10 @@ class Quorum:
         """The time at which to check the quorum, if we lead."""
 
     def record_contact(self, peer: NodeId, *, hears_us: bool) -> None:
-        """Note a message from ``peer``. ``hears_us`` is true if our messages reach that peer, too."""
+        """Note a message from ``peer``.
+
+        ``hears_us`` is true if our messages reach that peer, too.
+        """
         state = self._state
         if self._leader_term != state.term:
             self._begin_term()

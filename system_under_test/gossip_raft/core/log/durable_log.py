@@ -72,8 +72,8 @@ class RecoveredLog:
     """The result of replaying a log.
 
     ``owner`` is the node that the log belongs to, or ``None`` for a new log. The last intact
-    record reaches from ``last_offset`` to ``end_offset``; anything after it is a torn write. ``state`` lacks the
-    snapshot, which is in a separate file; ``snapshot`` names that file.
+    record reaches from ``last_offset`` to ``end_offset``; anything after it is a torn write.
+    ``state`` lacks the snapshot, which is in a separate file; ``snapshot`` names that file.
     """
 
     owner: Owner | None

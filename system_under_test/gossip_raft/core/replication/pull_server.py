@@ -60,7 +60,7 @@ class PullServer:
         """Our log end, commit index and term when we last checked the unanswered pulls."""
         self.wake_at = NEVER
         self.has_pending = False
-        """True if peers may be waiting for entries or snapshots; then ``answer_due_pulls()`` is needed."""
+        """True if peers may be waiting for entries or snapshots; see ``answer_due_pulls``."""
 
     def on_pull(self, message: Message, request: PullEntries) -> None:
         """Hold a pull until we have something new to send. It replaces the sender's older pull."""

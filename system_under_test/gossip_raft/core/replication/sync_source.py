@@ -79,7 +79,7 @@ class SyncTree:
         return depth if self.rules.may_chain_at(depth, self.depth_max) else None
 
     def has_ancestor(self, node: NodeId, ancestor: NodeId) -> bool:
-        """Return whether the chain of sync sources that starts at ``node`` includes ``ancestor``."""
+        """Return whether the chain of sync sources from ``node`` includes ``ancestor``."""
         current: NodeId | None = node
         for _ in self.members:
             current = None if current is None else self.sources.get(current)

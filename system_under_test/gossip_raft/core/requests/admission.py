@@ -55,7 +55,8 @@ class Admission:
             size_bytes = bytes_of_commands(request.commands)
             if rules.is_too_large(size_bytes, config.request_bytes_max):
                 return Unavailable(
-                    f"the request has {size_bytes:,} bytes; the limit is {config.request_bytes_max:,}",
+                    f"the request has {size_bytes:,} bytes;"
+                    f" the limit is {config.request_bytes_max:,}",
                     permanent=True,
                 )
         if rules.has_expired(request.expires_in):

@@ -33,7 +33,8 @@ class WaitingRead:
     """A read that waits at the leader until it can be answered safely.
 
     A majority must first confirm the leadership, by answering heartbeats sent after the read
-    arrived. Heartbeats have increasing request IDs, and ``min_heartbeat_id`` is the lowest ID that counts.
+    arrived. Heartbeats have increasing request IDs, and ``min_heartbeat_id`` is the lowest ID that
+    counts.
 
     ``read_index`` is the commit index to wait for, once the leader knows one.
     """

@@ -56,8 +56,9 @@ BUSY_GAP_MAX: Final = Nanos(1_000_000)
 """One of two thresholds that decide whether a write runs in the event loop or in a thread.
 
 A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
-handing it to a thread would take longer. But if the last write ended less than ``BUSY_GAP_MAX`` ago,
-even a small write runs in a thread, so that the event loop can batch the next writes meanwhile.
+handing it to a thread would take longer. But if the last write ended less than ``BUSY_GAP_MAX``
+ago, even a small write runs in a thread, so that the event loop can batch the next writes
+meanwhile.
 """
 BALLAST_BYTES: Final = 4 * 1024 * 1024
 """The size of the *ballast*, a file that reserves disk space.
@@ -122,9 +123,9 @@ class FileStorage:
        ``on_full`` is called on the event loop when the disk becomes full and when it has room
        again. While it is full, writes use the space freed by deleting a reserve file, the
        *ballast*.
-    5. If ``rebuild_incarnation`` is given, a directory that is empty or damaged is set up for recovery from
-       a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A sound directory
-       is used as it is.
+    5. If ``rebuild_incarnation`` is given, a directory that is empty or damaged is set up for
+       recovery from a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A
+       sound directory is used as it is.
     """
 
     def __init__(

@@ -10,7 +10,7 @@ from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
-from hearsay.checker.linearizability.explanation.minimal import Reduced, shrink_history
+from hearsay.checker.linearizability.explanation.shrink import Reduced, shrink_history
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.locks import Mutex, OwnedMutex

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.analysis.checks import run_checker
 from hearsay.base.names import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.verdict import Verdict
@@ -15,7 +16,6 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.judging.judge import run_checker
 from tests.commands import hearsay_here
 from tests.processes import python
 
@@ -219,7 +219,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 NEVER_NEEDED = (
     *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.progress"),
-    *("hearsay.judging.analysis", "hearsay.nemesis", "hearsay.workloads.bank"),
+    *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.bank"),
     "hearsay.system_under_test.gossip_raft.mutants",
 )
 NOT_FOR_OBJECTS = (
@@ -270,7 +270,7 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
         budgets.append(budget)
         return run_checker(checker, history, budget)
 
-    monkeypatch.setattr("hearsay.judging.judge.run_checker", result)
+    monkeypatch.setattr("hearsay.analysis.checks.run_checker", result)
     assert hearsay_here(command, valid, "--jobs", "4").returncode == 0
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 

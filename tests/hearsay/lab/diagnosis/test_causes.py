@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.analysis.diagnosis import NO_DIAGNOSIS
 from hearsay.histories.cluster.trace import (
     Appended,
     Applied,
@@ -19,9 +20,8 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteSent,
 )
-from hearsay.judging.diagnosis import NO_DIAGNOSIS
 from hearsay.lab.diagnosis import blame, stalls
-from hearsay.lab.diagnosis.traced import ClusterTraces
+from hearsay.lab.diagnosis.traces import ClusterTraces
 
 ALL = ("n0", "n1", "n2")
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hearsay.analysis import messages
+from hearsay.analysis.messages import CLIENTS, Arrow, nearest_messages
 from hearsay.histories.call import Indeterminate, Ok, Write
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -15,8 +17,6 @@ from hearsay.histories.cluster.trace import (
     VoteSent,
 )
 from hearsay.histories.history import History
-from hearsay.judging import messages
-from hearsay.judging.messages import CLIENTS, Arrow, nearest_messages
 from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.messages import infer_arrows, infer_messages
 from tests.ops import op_of

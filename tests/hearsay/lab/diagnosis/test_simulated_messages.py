@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.analysis.messages import CLIENTS
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.trace import SourceChosen
-from hearsay.judging.messages import CLIENTS
 from hearsay.lab.cluster.client_log import by_operation
 from hearsay.lab.diagnosis.message_capture import CAPTURE_WINDOW_NS, CapturedMessages, capture
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of

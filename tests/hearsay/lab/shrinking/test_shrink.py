@@ -15,7 +15,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, Invoked
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.shrinking.regression import (
     encode,
     pytest_file,

@@ -19,10 +19,10 @@ from hearsay.histories.pairing import pair_events
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import unsettled_reason
 from hearsay.lab.simulated.run import CORRECT
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.parts import Controls
 from hearsay.system_under_test.gossip_raft.core.client_session import CallOutcome, SessionTimeouts
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant

@@ -1,4 +1,4 @@
-"""A simulated run is determined by its plan alone, and judged like a live one."""
+"""A simulated run is determined by its plan alone, and checked like a live one."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.analysis.stored_run import analyze
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
-from hearsay.judging.analysis import analyze
 from hearsay.lab.exploration.swarm import FAULT_FREE_CALLS_MIN, sample_plan
-from hearsay.lab.own_faults import SIMULATED_FAULTS
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import read_plan, simulate
-from hearsay.nemesis.faults.operator import MembershipFault
+from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore

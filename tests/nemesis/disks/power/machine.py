@@ -17,9 +17,9 @@ from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.power.supply import PowerSupply
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import Decision, Handler, SyscallResult
 from hearsay.nemesis.supervisor.supervisor import Supervisor
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.processes import ROOT, TIMEOUT_S
 from tests.supervised import require_supervisor
 
@@ -27,7 +27,7 @@ from tests.supervised import require_supervisor
 _LAUNCHER = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.hand_over import submit
+from hearsay.system_under_test.processes.seccomp import submit
 submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 os.execvp(sys.argv[4], sys.argv[4:])
 """

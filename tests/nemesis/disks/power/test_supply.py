@@ -14,8 +14,8 @@ import pytest
 from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.evidence import Evidence
-from hearsay.nemesis.supervisor.call import SystemCall
 from hearsay.nemesis.supervisor.handler import SyscallResult
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
 

@@ -1,4 +1,4 @@
-"""What clients make of a node's answers, and how the answers are then judged."""
+"""What clients make of a node's answers, and how the answers are then checked."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.names import Nanos
 from hearsay.checker.answers import MalformedAnswer, check_answers
 from hearsay.checker.base import Budget
@@ -27,7 +28,6 @@ from hearsay.histories.call import (
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
-from hearsay.judging.asked import checkers_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions

@@ -13,7 +13,7 @@ import grpc
 import grpc.aio
 
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 
 DEADLINE_S = 20.0
 THERE = Link(CLIENTS, "n")

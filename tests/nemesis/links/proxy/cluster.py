@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Self
 
 from hearsay.nemesis.conditions import CLIENTS
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 
 DEADLINE_S = 20.0
 

@@ -29,9 +29,9 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.proxy.control import DEFAULT_SERVICE
+from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE
 from tests.nemesis.links.proxy.cluster import Cluster, Peer
-from tests.nemesis.links.proxy.test_control import works
+from tests.nemesis.links.proxy.test_proxy_layer import works
 
 AB, BA = Link("a", "b"), Link("b", "a")
 HOUR = Nanos(3_600_000_000_000)
@@ -272,7 +272,7 @@ async def test_healing_all_lifts_every_condition(cluster: Cluster, condition: Co
 
 DIES = """
 import asyncio, random, sys
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
 

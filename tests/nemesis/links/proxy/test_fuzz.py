@@ -31,7 +31,7 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Peer
 from tests.sampling import deep_after
 

@@ -13,7 +13,7 @@ from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import NeedsHosts
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.layer import UNIDENTIFIED
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Peer, Server
 
 

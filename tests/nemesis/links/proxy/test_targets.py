@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 
 
 async def test_each_port_names_the_node_to_which_it_leads() -> None:

@@ -17,7 +17,7 @@ from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import Cut, Slow
 from hearsay.nemesis.links.link_state import BUFFER_MAX_BYTES, READ_MAX_BYTES, LinkCounts
-from hearsay.nemesis.links.proxy.control import DEFAULT_SERVICE, ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE, ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Server, dial
 
 MEBIBYTE = 1 << 20

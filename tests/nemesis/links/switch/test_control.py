@@ -24,7 +24,7 @@ Cables = dict[str, tuple[socket.socket, socket.socket]]
 
 @pytest.fixture
 def cables() -> Iterator[Cables]:
-    """Yield the host's end and the switch's end of each cable."""
+    """Yield the host's end and the switch's end of each veth pair."""
     with ExitStack() as stack:
         pairs = {end: socket.socketpair(type=socket.SOCK_DGRAM) for end in ADDRESSES}
         for near, far in pairs.values():

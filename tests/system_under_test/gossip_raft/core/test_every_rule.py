@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
-from tests.directed.judging import JudgedWorld
+from tests.directed.checking import JudgedWorld
 from tests.directed.transcript import parse
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
@@ -194,7 +194,7 @@ UNSEEN: dict[tuple[str, Rule], str] = {
 """The ways to break a method of ``Rules`` that change no transcript, each with the reason.
 
 The key ``("has_stepped_down", yes)`` stands for making that method always return true. Usually the
-break stays hidden because another method guards against the same mistake. The unit tests in
+break stays hidden because another method guards against the same error. The unit tests in
 ``test_rules`` still catch it.
 """
 
@@ -221,8 +221,9 @@ def counted(rule: Rule) -> Rule:
 def differing() -> dict[tuple[str, Rule], list[Path]]:
     """Map each way to break a method of ``Rules`` to the transcripts that may reveal it.
 
-    For example, the key ``("is_active_peer", yes)`` stands for making that method always return true.
-    It maps to the transcripts in which the real method returns false at least once, shortest first.
+    For example, the key ``("is_active_peer", yes)`` stands for making that method always return
+    true. It maps to the transcripts in which the real method returns false at least once, shortest
+    first.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)
     differ: set[tuple[str, Rule]] = set()

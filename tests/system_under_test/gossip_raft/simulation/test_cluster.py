@@ -9,12 +9,12 @@ from types import MappingProxyType
 import pytest
 
 from hearsay.base.names import SECOND, NodeId
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Isolate
-from hearsay.nemesis.faults.operator import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,

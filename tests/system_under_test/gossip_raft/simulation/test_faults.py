@@ -8,6 +8,7 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis.conditions import CrashMoment
+from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
@@ -19,10 +20,9 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
-from hearsay.nemesis.faults.operator import RemoveNode, ReplaceNode
+from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.parts import Controls
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, Results, Unavailable
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session

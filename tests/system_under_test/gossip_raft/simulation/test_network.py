@@ -85,8 +85,8 @@ class World:
         self.heard.append((who, message))
         self.times.append(self.scheduler.now)
 
-    def _bounce(self, request: Message, *, certainly: bool) -> None:
-        self.bounced.append((request, certainly))
+    def _bounce(self, request: Message, *, is_definite: bool) -> None:
+        self.bounced.append((request, is_definite))
 
     def send(self, source: str, target: str, body: Body, request: int = 0) -> int:
         self._asked += 1
@@ -392,7 +392,7 @@ def test_no_request_of_a_client_arrives_twice_or_after_a_certain_refusal(
             held.add(step)
     world.network.heal()
     arrived += world.run(10_000)
-    refused = [message.request for message, certainly in world.bounced if certainly]
+    refused = [message.request for message, is_definite in world.bounced if is_definite]
     assert len({*arrived, *refused}) == len(arrived) + len(refused)
 
 

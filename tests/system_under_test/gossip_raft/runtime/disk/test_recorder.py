@@ -13,7 +13,7 @@ from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Incarnation, LogIndex, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
-from hearsay.system_under_test.gossip_raft.runtime.records import TraceRecorder
+from hearsay.system_under_test.gossip_raft.runtime.trace_recorder import TraceRecorder
 
 EVENTS: tuple[trace.NodeEvent, ...] = (
     trace.Booted(

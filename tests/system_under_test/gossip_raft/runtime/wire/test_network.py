@@ -14,7 +14,7 @@ from msgspec import structs
 from hearsay.base.names import Nanos, NodeId
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
-from hearsay.nemesis.links.proxy.control import ProxyLayer
+from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.protos.generated.gossip_raft_pb2 import AckEntriesReply
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,

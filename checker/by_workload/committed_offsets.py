@@ -1,0 +1,196 @@
+"""Check Kafka's committed offsets, and the transactions that send and poll messages.
+
+A log's committed offset tells a new consumer where to resume.  These are the rules for an answer to
+``ListCommitted``, and the correct designs that each leaves room for:
+
+1.  It stems from a commit of that log that began before the answer came, or means "none yet".
+    Otherwise a consumer skips messages that nobody has processed (uncommitted-offset).
+
+    After a commit of 2, both 2 and 3 stem from it: Maelstrom lets a consumer resume at either.
+    A commit counts whatever its outcome, since one of several logs may be refused halfway.
+    "None yet" is nil, or any number up to the log's first known offset, which skips nothing.
+
+2.  It is not below an offset that the same node has listed before (nonmonotonic-commit), or whose
+    commit the same node has acknowledged (lost-commit).
+
+    A commit may overwrite a higher one, and gossip may then raise it part of the way.  So a lower
+    answer is wrong only if the node acknowledged, before the higher commit began, every commit that
+    the answer may stem from and every still lower one that it was asked for.  Commits at different
+    nodes count as unordered, as they may be in a sequentially consistent store.
+    One of several nodes may lag behind a commit that it has passed on, so there only its final
+    answer must show the commit.  A lone node must show it at once.
+
+No node has to show a commit that another has acknowledged: Maelstrom sets no limit on staleness.
+If a history does not name nodes, each process stands for one.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.call import Commit, ListCommitted, Ok, Value, answered_steps
+from hearsay.histories.final_reads import final_reads
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_value
+from hearsay.histories.op import Op, precedes
+
+_SOURCE: Final = "Maelstrom, kafka"
+
+
+class _Offset(NamedTuple):
+    """An offset that ``op`` committed or listed; -1 if it listed none."""
+
+    op: Op
+    offset: int
+
+
+@dataclass(slots=True)
+class _Log:
+    """The commits of one log by their offset, and what each node has acknowledged and listed."""
+
+    key: str
+    commits: dict[int, list[Op]] = field(default_factory=lambda: defaultdict(list))
+    acknowledged: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
+    listed: dict[Hashable, list[_Offset]] = field(default_factory=lambda: defaultdict(list))
+
+    def commits_before(self, listed: _Offset) -> Iterator[_Offset]:
+        """Yield the commits that began before an answer came."""
+        for offset, commits in self.commits.items():
+            yield from (_Offset(op, offset) for op in commits if not precedes(listed.op, op))
+
+    def origins(self, listed: _Offset) -> list[Op]:
+        """Return the commits from which an answer may stem."""
+        commits = (*self.commits.get(listed.offset, ()), *self.commits.get(listed.offset - 1, ()))
+        return [commit for commit in commits if not precedes(listed.op, commit)]
+
+
+class CommittedOffsets:
+    """The commits in a history, and the answers about them.
+
+    Cost: O(n) in calls, times the calls on one log.
+    """
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._logs: dict[str, _Log] = {}
+        self._malformed: list[Anomaly] = []
+        self._requested: set[type] = set()
+        self._answered: set[type] = set()
+        for op in history.ops:
+            for step, answer in answered_steps(op.call, op.outcome):
+                if isinstance(step, Commit | ListCommitted):
+                    self._record(op, step, answer)
+
+    @property
+    def missing_answers(self) -> str:
+        """Name the answers that were asked for and never came, in the plural; "" if none."""
+        names = {Commit: "acknowledged commits", ListCommitted: "listed offsets"}
+        return " or ".join(
+            names[kind] for kind in names if kind in self._requested - self._answered
+        )
+
+    @property
+    def listed_count(self) -> int:
+        """Return the number of committed offsets that nodes have listed."""
+        return sum(len(answers) for log in self._logs.values() for answers in log.listed.values())
+
+    def anomalies(self, first_offsets: Mapping[str, int]) -> Iterator[Anomaly]:
+        """Report the answers that break a rule, given the first known offset of each log."""
+        yield from self._malformed
+        is_single_node = len(set(map(_node, self._history.ops))) == 1
+        for log in self._logs.values():
+            for node, answers in log.listed.items():
+                ops = (answer.op for answer in answers)
+                finals = final_reads(ops, self._history, are_marked=True)
+                before: list[_Offset] = []
+                for answer in answers:
+                    if answer.offset > max(0, first_offsets.get(log.key, 1)) and not log.origins(
+                        answer
+                    ):
+                        yield _uncommitted_anomaly(log, answer)
+                        continue
+                    required = (
+                        log.acknowledged[node] if is_single_node or answer.op in finals else []
+                    )
+                    if violation := _check_regression(log, answer, required, before):
+                        yield violation
+                    else:
+                        before.append(answer)
+
+    def _record(self, op: Op, step: Commit | ListCommitted, answer: Value) -> None:
+        log = self._logs.setdefault(step.key, _Log(step.key))
+        self._requested.add(type(step))
+        if isinstance(step, Commit):
+            log.commits[step.offset].append(op)
+        if not isinstance(op.outcome, Ok):
+            return
+        self._answered.add(type(step))
+        if isinstance(step, Commit):
+            log.acknowledged[_node(op)].append(_Offset(op, step.offset))
+        elif answer is None or type(answer) is int:
+            log.listed[_node(op)].append(_Offset(op, -1 if answer is None else answer))
+        else:
+            text = (
+                f"{_describe_listing(log, op, describe_value(answer))}, which is not a whole number"
+            )
+            self._malformed.append(anomaly("uncommitted-offset", _SOURCE, (op,), text))
+
+
+def _node(op: Op) -> Hashable:
+    return op.node or op.process
+
+
+def _uncommitted_anomaly(log: _Log, answer: _Offset) -> Anomaly:
+    text = f"{_describe_listing(log, answer.op, answer.offset)}, which nobody had committed"
+    highest = max(log.commits_before(answer), key=lambda commit: commit.offset, default=None)
+    if highest is None:
+        return anomaly("uncommitted-offset", _SOURCE, (answer.op,), text)
+    text += f"; the highest commit so far was of offset {highest.offset}"
+    return anomaly("uncommitted-offset", _SOURCE, (highest.op, answer.op), text)
+
+
+def _check_regression(
+    log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
+) -> Anomaly | None:
+    """Report if ``answer`` is unlawfully below an earlier commit or answer of its node."""
+    node = _node(answer.op)
+    lower = [
+        op
+        for op, offset in log.commits_before(answer)
+        if offset < answer.offset and _node(op) == node
+    ]
+    lower += log.origins(answer)
+    for earlier, is_commit in ((acknowledged, True), (listed, False)):
+        for higher in reversed(earlier):
+            if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
+                continue
+            later = [higher.op] if is_commit else log.origins(higher)
+            # An earlier answer that stems from no commit meant "none yet".
+            if later and all(_is_before(old, new) for old in lower for new in later):
+                kind, verb = _LOST if is_commit else _WENT_BACK
+                listed = "nothing" if answer.offset < 0 else answer.offset
+                text = (
+                    f"{_describe_listing(log, answer.op, listed)}"
+                    f", although it had {verb} {higher.offset}, and no lower commit can have "
+                    "replaced that"
+                )
+                return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
+    return None
+
+
+_LOST: Final = "lost-commit", "acknowledged a commit of offset"
+_WENT_BACK: Final = "nonmonotonic-commit", "already listed offset"
+
+
+def _is_before(old: Op, new: Op) -> bool:
+    return isinstance(old.outcome, Ok) and _node(old) == _node(new) and precedes(old, new)
+
+
+def _describe_listing(log: _Log, op: Op, offset: object) -> str:
+    who = op.node or f"the node of process {op.process}"
+    return f"{who} listed {offset} as the committed offset of log {describe_key(log.key)}"

@@ -1,0 +1,65 @@
+"""Check what even the weakest isolation presumes: own writes are seen, and writes are shared."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from hearsay.checker.base import Budget, count_observations
+from hearsay.checker.by_workload.common import anomaly, elements_of
+from hearsay.checker.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.op import Op
+
+
+@dataclass(frozen=True, slots=True)
+class OwnWritesChecker:
+    """Check that no read is older than a write of its own transaction, if values never recur.
+
+    A list must have the appended elements.  A register must not be empty, nor hold a value that the
+    transaction saw or wrote before its write.  Another value may be a newer one of somebody else.
+    """
+
+    name: str = "own-writes"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        return conclude(
+            [each for op in history.ops for each in _missed_own_writes(op)],
+            count_observations(history),
+        )
+
+
+def _missed_own_writes(op: Op) -> Iterator[Anomaly]:
+    if not isinstance(op.call, Txn) or not isinstance(op.outcome, Ok):
+        return
+    answers = iter(op.outcome.values)
+    appended = defaultdict[str, list[Value]](list)
+    known = defaultdict[str, list[Value]](lambda: [None])
+    written: dict[str, tuple[Value, list[Value]]] = {}  # The last write, and what it replaced.
+    for step in op.call.micro:
+        match step:
+            case Append(key=key, element=element):
+                appended[key].append(element)
+            case Write(key=key, value=value):
+                written[key] = value, [old for old in known[key] if old != value]
+                known[key].append(value)
+            case Read(key=key):
+                seen = next(answers)
+                known[key].append(seen)
+                own, replaced = written.get(key, (None, []))
+                missed = [each for each in appended[key] if each not in elements_of(seen)]
+                for unseen in [own] if seen in replaced else missed[:1]:
+                    yield anomaly(
+                        "own-write-missed",
+                        "Adya 1999",
+                        (op,),
+                        f"process {op.process} wrote {describe_value(unseen)} to"
+                        f" {describe_key(key)} and then read {describe_value(seen)} there, in the"
+                        " same transaction",
+                        [describe_op(op)],
+                    )
+            case _:
+                pass

@@ -1,0 +1,252 @@
+"""Check the order of writes across keys: Jepsen's long-fork, sequential, causal-reverse tests."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple, TypeAlias
+
+from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.common import Tally, anomaly, snapshots, values_by_key
+from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.by_workload.origins import reads_without_origin
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
+from hearsay.histories.formatting import format_count
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_op
+from hearsay.histories.op import Op, precedes
+from hearsay.histories.values import strict_equal, value_key
+
+
+@dataclass(frozen=True, slots=True)
+class LongForkChecker:
+    """Check that, of any two reads of the same keys, one shows all writes that the other shows.
+
+    Each key must be written only once.  Two reads that each show a write that the other lacks are a
+    long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid it.
+    """
+
+    name: str = "long-fork"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n log n) needs no budget.
+        tally = Tally("snapshots")
+        groups: dict[frozenset[str], list[tuple[Mapping[str, Value], Op]]] = {}
+        for op, pairs in snapshots(history, tally):
+            if (seen := values_by_key(pairs, tally)) is None:
+                continue
+            if len(seen) < 2:
+                tally.left_out["reads of fewer than two keys"] += 1
+                continue
+            present = {
+                key: value for key, value in seen.items() if _shows_write(history, key, value)
+            }
+            groups.setdefault(frozenset(seen), []).append((present, op))
+        for group in groups.values():
+            if len(group) > 1:
+                tally.used += sum(observes(op.call, op.outcome) for _, op in group)
+            else:
+                tally.record_compared(1)
+        found = [fork for group in groups.values() if (fork := _find_long_fork(group)) is not None]
+        found += reads_without_origin(history)
+        if not found and (key := _find_rewritten_key(groups.values())) is not None:
+            return Inconclusive(
+                Cause.INCOMPLETE_EVIDENCE,
+                f"{describe_key(key)} had two values, but this check needs keys that are written "
+                "only once",
+            )
+        note = f"{format_count(len(groups), 'group')} of keys"
+        return with_losses(conclude(found, tally.count_observations(history), note), history)
+
+
+def _shows_write(history: History, key: str, value: Value) -> bool:
+    """Return whether a key that was read as ``value`` had left its initial state."""
+    return value is not None and not strict_equal(value, history.initial.contents.get(key))
+
+
+def _find_long_fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
+    """Return a long-fork anomaly if two multi-key reads each saw a write that the other missed.
+
+    It is enough to sort the reads by the number of writes seen, and to compare neighbours.
+    """
+    for (fewer, one), (more, other) in pairwise(sorted(group, key=lambda each: len(each[0]))):
+        if fewer.keys() <= more.keys():
+            continue
+        only_one, only_other = min(fewer.keys() - more.keys()), min(more.keys() - fewer.keys())
+        return anomaly(
+            "long-fork",
+            "Sovran et al. 2011",
+            (one, other),
+            f"one transaction saw the write of {describe_key(only_one)} but not that of "
+            f"{describe_key(only_other)}; another saw the second but not the first",
+            (describe_op(one), describe_op(other)),
+        )
+    return None
+
+
+def _find_rewritten_key(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | None:
+    """Return a key that was read with two different values, or None if there is no such key.
+
+    ``groups`` has lists of reads, each read as (its values by key, its op). The grouping is
+    ignored.
+    """
+    values: dict[str, Value] = {}
+    for group in groups:
+        for present, _ in group:
+            for key, value in present.items():
+                if not strict_equal(values.setdefault(key, value), value):
+                    return key
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class SequentialChecker:
+    """Check that a read that finds one key also finds all keys written before it.
+
+    Keys are written one after another, and each transaction reads them in reverse order (Jepsen's
+    test of sequential consistency between keys).
+    """
+
+    name: str = "sequential"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
+        found = list(reads_without_origin(history))
+        tally = Tally("snapshots")
+        for op, pairs in snapshots(history, tally):
+            if len(pairs) < 2:
+                tally.left_out["reads of fewer than two keys"] += 1
+                continue
+            tally.used += observes(op.call, op.outcome)
+            present: str | None = None
+            for key, value in pairs:
+                if _shows_write(history, key, value):
+                    present = key if present is None else present
+                elif present is not None:
+                    text = (
+                        f"a transaction found {describe_key(present)} but then missed "
+                        f"{describe_key(key)}, which had been written first"
+                    )
+                    kind = "missing-predecessor"
+                    details = (describe_op(op),)
+                    found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
+                    break
+        return with_losses(conclude(found, tally.count_observations(history)), history)
+
+
+@dataclass(frozen=True, slots=True)
+class CausalReverseChecker:
+    """Check that a read that sees a write W also sees all writes that ended before W began.
+
+    Violations are possible under serializability, but not under strict serializability
+    (``jepsen.tests.causal-reverse``).  Histories come in two forms: transactions that read keys
+    written only once, and reads of one object that return everything written to it.
+
+    Cost: O(reads * writes to the keys read).
+    """
+
+    name: str = "causal-reverse"
+
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
+        writes = _Writes(history)
+        found = list(reads_without_origin(history))
+        tally = Tally("reads that saw writes")
+        for op, seen, requested in _reads(history, tally):
+            visible = [
+                write for write_id in seen if (write := writes.by_id.get(write_id)) is not None
+            ]
+            tally.used += bool(visible)
+            if pair := writes.find_missed(visible, set(seen), requested):
+                found.append(_causal_reverse_anomaly(op, *pair))
+        note = format_count(len(writes.by_id), "write")
+        return with_losses(conclude(found, tally.count_observations(history), note), history)
+
+
+_WriteId: TypeAlias = tuple[str, Hashable]
+"""A key, and a value that was written to it or read from it."""
+
+
+class _Writes:
+    """The writes that did not fail; ``by_id`` maps each (key, value) pair to its write."""
+
+    def __init__(self, history: History) -> None:
+        self.by_id: dict[_WriteId, Op] = {}
+        self._acknowledged: dict[str, list[tuple[_WriteId, Op]]] = {}
+        for op in history.ops:
+            if not isinstance(op.outcome, Failed):
+                for write_id in _write_ids(op.call):
+                    self.by_id.setdefault(write_id, op)
+                    if isinstance(op.outcome, Ok):
+                        self._acknowledged.setdefault(write_id[0], []).append((write_id, op))
+
+    def find_missed(
+        self, visible: list[Op], seen: set[_WriteId], requested: KeysRead
+    ) -> tuple[Op, Op] | None:
+        """Return a write that one read missed and a later one that it saw, if there are any.
+
+        A read that saw the writes ``visible`` must also see every write that precedes one of
+        them. The read requested the keys in ``requested``, and returned the (key, value) pairs in
+        ``seen``. If the read shows only one value per key, a write of x counts as missed only if
+        the read found no value for x at all.
+        """
+        if not visible:
+            return None
+        keys_seen = {key for key, _ in seen}
+        visible = sorted(visible, key=lambda write: write.index)
+        latest_of = {write.session: write for write in visible}
+        for key in requested.keys:
+            for write_id, write in self._acknowledged.get(key, ()):
+                if write_id not in seen and (requested.all_values or key not in keys_seen):
+                    for later in (visible[-1], latest_of.get(write.process, visible[-1])):
+                        if precedes(write, later):
+                            return write, later
+        return None
+
+
+class KeysRead(NamedTuple):
+    """The keys that a read asked for.
+
+    ``all_values`` is true if the read returns every value written to a key, not just one.
+    """
+
+    keys: tuple[str, ...]
+    all_values: bool
+
+
+def _write_ids(call: Call) -> list[_WriteId]:
+    match call:
+        case Write(value=value) | Add(element=value) | Append(element=value):
+            return [(call.key, value_key(value))]
+        case Txn(micro=micro):
+            return [(step.key, value_key(step.value)) for step in micro if isinstance(step, Write)]
+        case _:
+            return []
+
+
+def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_WriteId], KeysRead]]:
+    """Yield (read, the (key, value) pairs that it saw, the keys it asked for) for each ok read."""
+    for op, pairs in snapshots(history, tally):
+        keys = tuple(key for key, _ in pairs)
+        if isinstance(op.call, Txn):
+            write_ids = [
+                (key, value_key(value)) for key, value in pairs if _shows_write(history, key, value)
+            ]
+            yield op, write_ids, KeysRead(keys, all_values=False)
+            continue
+        ((key, value),) = pairs
+        if value is None or isinstance(value, tuple):
+            write_ids = [(key, value_key(each)) for each in value or ()]
+            yield op, write_ids, KeysRead(keys, all_values=True)
+        else:
+            tally.left_out["reads that returned one value instead of a collection"] += 1
+
+
+def _causal_reverse_anomaly(op: Op, missed: Op, latest: Op) -> Anomaly:
+    return anomaly(
+        "causal-reverse",
+        "Jepsen, causal-reverse",
+        (op, missed, latest),
+        f"process {op.process} saw the write of op {latest.index} but not that of op"
+        f" {missed.index}, which had ended before the other began",
+    )

@@ -1,0 +1,325 @@
+"""Shrink a history that is not linearizable to a minimal subset that proves the violation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, Generic, Protocol
+
+from hearsay.base.names import Nanos
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
+from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, make_refuter, run_search
+from hearsay.checker.linearizability.explanation.dependencies import dependencies
+from hearsay.checker.linearizability.search.search import Excerpt, SearchCounterexample
+from hearsay.checker.model import Model, State
+from hearsay.checker.models.catalogue import identify_stock_model
+from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op, replace_fields
+
+if TYPE_CHECKING:
+    from hearsay.histories.columns import Columns
+
+NOT_MINIMAL: Final = "the evidence may not be minimal: reducing it further took too long"
+_INDETERMINATE: Final = Indeterminate("answered only after this prefix of the history ends")
+_INITIAL_WINDOW: Final = 64
+_STATES_MAX: Final = 5_000
+_EASY_STATES_MAX: Final = 500
+"""A search in Python may try this many configurations; then compiled code takes over."""
+_WORK_MAX: Final = 1_000_000
+"""Shrinking stops after examining this many ops and configurations: a few seconds of work."""
+_WORK_IN_PYTHON_MAX: Final = 100_000
+"""After examining this many ops and configurations, switch to the compiled search.
+
+It is slow to import, but a hundred times as fast.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Reduced:
+    """A subset of a history's ops that suffices to prove the history non-linearizable.
+
+    The subset includes everything that its ops depend on, such as the writes that a read may have
+    seen (see ``dependencies``).
+
+    ``is_minimal`` is true if removing any one operation, along with those that depend on it, would
+    remove the violation. It is false if the reduction ran out of budget.
+    """
+
+    ops: tuple[Op, ...]
+    is_minimal: bool
+
+
+def shrink_history(
+    ops: Sequence[Op],
+    counterexample: SearchCounterexample | None,
+    model: Model[State],
+    budget: Budget,
+    *,
+    is_first: bool = False,
+) -> Reduced:
+    """Shrink ``ops``, which have no linearization, to a minimal subset that has none either.
+
+    ``counterexample`` is where a search of ``ops`` got stuck, or None if there was no search.  Set
+    ``is_first`` if the op at which it stopped is known to have the earliest impossible answer. The
+    result then includes that op, and none that began after it ended.
+
+    Cost: O(k log n) searches.  Here k is the size of the result, and n the size of the shortest
+    non-linearizable window of the history.
+    """
+    candidates = (
+        _prefix_until(ops, counterexample.op.completed)
+        if counterexample is not None and is_first
+        else ops
+    )
+    reduced = _reduce(candidates, counterexample, model, budget)
+    while reduced.is_minimal:
+        # Among fewer ops, there may be fewer dependencies, for example between a lock's owners.
+        oracle = _Oracle(reduced.ops, model, budget)
+        smaller = Reduction(reduced.ops, dependencies(reduced.ops, model), oracle).minimize()
+        if len(smaller.ops) == len(reduced.ops):
+            break
+        reduced = smaller
+    by_index = {op.index: op for op in ops}
+    return replace(reduced, ops=tuple(by_index[op.index] for op in reduced.ops))
+
+
+def shrink_excerpt(
+    excerpt: Excerpt, all_ops: Sequence[Op], model: Model[State], budget: Budget
+) -> tuple[Reduced, SearchCounterexample | None]:
+    """Shrink an excerpt of a register's history that is impossible from any starting value.
+
+    ``excerpt`` is the excerpt, and ``all_ops`` the history. An op is kept only together with all
+    writes in the excerpt that it may have read from. Otherwise, removing a write could create a
+    violation that the history does not have.
+
+    Return the remaining ops, and a search's proof that they are impossible (None if it found none).
+    """
+    oracle = _ExcerptOracle(excerpt, budget)
+    reduced = Reduction(excerpt.ops, dependencies(excerpt.ops, model), oracle).minimize()
+    kept = {op.index for op in reduced.ops}
+    positions = [i for i, op in enumerate(excerpt.ops) if op.index in kept]
+    original = {op.index: op for op in all_ops if op.index in kept}
+    ops = tuple(original[index] for index in sorted(kept))
+    return replace(reduced, ops=ops), excerpt.counterexample(positions, budget)
+
+
+class _ExcerptOracle:
+    """Decides whether some ops of a register have no linearization from any starting value."""
+
+    def __init__(self, excerpt: Excerpt, budget: Budget) -> None:
+        self._excerpt = excerpt
+        self._budget = budget
+        self._work = 0
+
+    @property
+    def gave_up(self) -> bool:
+        return self._excerpt.gave_up
+
+    def is_violation(self, positions: Sequence[int]) -> bool:
+        self._work += len(positions)
+        return self._excerpt.counterexample(positions, self._budget) is not None
+
+    def is_exhausted(self) -> bool:
+        return self._work > _WORK_IN_PYTHON_MAX or self._budget.deadline()
+
+
+def _reduce(
+    ops: Sequence[Op],
+    counterexample: SearchCounterexample | None,
+    model: Model[State],
+    budget: Budget,
+) -> Reduced:
+    def reduction(part: Sequence[Op]) -> Reduction:
+        return Reduction(part, dependencies(part, model), _Oracle(part, model, budget))
+
+    window = None if counterexample is None else reduction(ops).failing_window(counterexample)
+    return reduction(ops if window is None else window).minimize()
+
+
+def _prefix_until(ops: Sequence[Op], until: Nanos) -> list[Op]:
+    """Return the history as of the time ``until``; ops answered later become indeterminate.
+
+    A violation in this prefix is also a violation in the whole history.  A linearizable prefix
+    proves nothing, because a later answer may still rule out every order.
+    """
+    return [
+        replace_fields(op, outcome=_INDETERMINATE, completed=FOREVER)
+        if op.completed > until and isinstance(op.outcome, Ok)
+        else op
+        for op in ops
+        if op.invoked <= until
+    ]
+
+
+class _Oracle(Generic[State]):
+    """Decides whether a subset of an object's operations is certainly not linearizable.
+
+    It searches in Python first.  Once that takes too many configurations, it asks the
+    near-linear algorithm, if there is one, and then the compiled search.
+    """
+
+    def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
+        self._ops = ops
+        self._model = model
+        # Cap the search: a proof that needs more states would be too hard for a reader to follow.
+        self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
+        self._stock_model = identify_stock_model(model)
+        self._refuter = make_refuter(ops, model) if len(ops) > SMALL_OPS_MAX else None
+        self._is_hard = self._refuter is not None
+        self._columns: Columns | None = None
+        self.gave_up = False
+        """True if some subset of the ops was too hard to check."""
+        self._work = 0
+
+    def is_violation(self, positions: Sequence[int]) -> bool:
+        self._work += len(positions)
+        if not self._is_hard:
+            part = [self._ops[i] for i in positions]
+            easy = replace(self._budget, states_max=_EASY_STATES_MAX)
+            found, _ = run_search(part, self._model, easy)
+            if not isinstance(found, Undecided):
+                return isinstance(found, NotLinearizable)
+            self._work += found.configurations
+            self._is_hard = True
+        decided = self._near_linear(positions)
+        if decided is None:
+            decided = self._search(positions)
+        self.gave_up |= decided is None
+        return bool(decided)
+
+    def is_exhausted(self) -> bool:
+        work = self._work + (0 if self._refuter is None else self._refuter.work)
+        return work > _WORK_MAX or self._budget.deadline()
+
+    def _near_linear(self, positions: Sequence[int]) -> bool | None:
+        if self._stock_model is None:
+            return None
+        import numpy as np  # noqa: PLC0415
+
+        from hearsay.checker.linearizability.near_linear.dispatch import dispatch  # noqa: PLC0415
+
+        if self._columns is None:
+            self._columns = History(tuple(self._ops)).columns()
+        part = self._columns.take(np.array(positions, dtype=np.int64))
+        answer = dispatch(part, *self._stock_model)
+        return None if isinstance(answer, Undecided) else isinstance(answer, NotLinearizable)
+
+    def _search(self, positions: Sequence[int]) -> bool | None:
+        if self._refuter is None and self._work > _WORK_IN_PYTHON_MAX:
+            self._refuter = make_refuter(self._ops, self._model)
+        if self._refuter is not None:
+            return self._refuter.refutes(positions, self._budget)
+        found, _ = run_search([self._ops[i] for i in positions], self._model, self._budget)
+        if isinstance(found, Undecided):
+            self._work += found.configurations
+            return None
+        return isinstance(found, NotLinearizable)
+
+
+class Oracle(Protocol):
+    """The test that ``Reduction`` applies to subsets of ops.
+
+    ``is_violation`` returns true only if the subset is proven not to be linearizable.
+    """
+
+    @property
+    def gave_up(self) -> bool:
+        """Return whether ``is_violation`` has given up on any subset of the ops as too hard."""
+        ...
+
+    def is_violation(self, positions: Sequence[int]) -> bool: ...
+
+    def is_exhausted(self) -> bool:
+        """Return whether the time or work allowed for calls of ``is_violation`` is used up."""
+        ...
+
+
+class Reduction:
+    """Delta debugging on a history: removes operations as long as a violation remains.
+
+    Args:
+        ops: All operations, which together have no linearization.
+        sources: The dependency graph of ``ops``, as ``dependencies`` returns it.
+        oracle: Tells whether a subset of ``ops`` still has a violation.
+    """
+
+    def __init__(self, ops: Sequence[Op], sources: Sequence[Sequence[int]], oracle: Oracle) -> None:
+        self._ops = ops
+        self._oracle = oracle
+        self._sources = sources
+
+    def failing_window(self, counterexample: SearchCounterexample) -> list[Op] | None:
+        """Return a non-linearizable subset of the ops, near the op at which a search got stuck.
+
+        Take the last few ops that began before ``counterexample.op`` ended, plus the ops that they
+        depend on, such as the writes that they read. Double their number until they show a
+        violation. Return None if they show none within the budget.
+        """
+        before = [i for i, op in enumerate(self._ops) if op.invoked <= counterexample.op.completed]
+        size = _INITIAL_WINDOW
+        while not self._oracle.is_exhausted():
+            recent = self._closure(self._recent(before, size), self._sources)
+            if self._oracle.is_violation(sorted(recent)):
+                return [self._ops[i] for i in sorted(recent)]
+            if size >= len(before):
+                break
+            size *= 2
+        return None
+
+    def _recent(self, before: Sequence[int], size: int) -> list[int]:
+        """Return the positions of the latest few ops, and of earlier ops that overlap them.
+
+        ``before`` has the positions to choose from, and ``size`` says how many to take from its
+        end. Earlier ops that never completed are left out.
+        """
+        latest = before[-size:]
+        began = self._ops[latest[0]].invoked
+        return [i for i in before if i >= latest[0] or began <= self._ops[i].completed < FOREVER]
+
+    def minimize(self) -> Reduced:
+        """Remove ever smaller chunks of ops as long as a violation remains (Zeller's ddmin)."""
+        dependents: list[list[int]] = [[] for _ in self._sources]
+        for position, needed in enumerate(self._sources):
+            for source in needed:
+                dependents[source].append(position)
+        kept = set(range(len(self._ops)))
+        required = self._required_ops(kept, dependents)
+        size = len(self._ops)
+        while size > 1 and not self._oracle.is_exhausted():
+            size = (size + 1) // 2
+            # Try to remove later operations first, as they help less to explain the violation.
+            for start in range(len(self._ops) - size, -size, -size):
+                span = range(max(start, 0), start + size)
+                chunk = [i for i in span if i in kept and i not in required]
+                if chunk and not self._oracle.is_exhausted():
+                    remaining = kept - self._closure(chunk, dependents)
+                    if self._oracle.is_violation(sorted(remaining)):
+                        kept = remaining
+        is_minimal = not (self._oracle.gave_up or self._oracle.is_exhausted())
+        return Reduced(tuple(self._ops[i] for i in sorted(kept)), is_minimal)
+
+    def _required_ops(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
+        """Return the positions of some ops that the proof needs, so that shrinking can skip them.
+
+        Only one op is tested: the one with the most dependents. If the violation cannot be proven
+        without it, return that op and its dependencies. Otherwise return the empty set.
+        """
+        hub = max(kept, key=lambda i: (len(dependents[i]), -i), default=None)
+        if hub is None or self._oracle.is_violation(
+            sorted(kept - self._closure([hub], dependents))
+        ):
+            return set()
+        return self._closure([hub], self._sources)
+
+    def _closure(self, positions: Iterable[int], graph: Sequence[Sequence[int]]) -> set[int]:
+        """Return the positions of ops reachable from ``positions`` in the graph ``graph``."""
+        reached: set[int] = set()
+        work = list(positions)
+        while work:
+            position = work.pop()
+            if position not in reached:
+                reached.add(position)
+                work.extend(graph[position])
+        return {position for position in reached if position < len(self._ops)}

@@ -1,0 +1,121 @@
+"""Prepare a model for the checkers, which rely only on those of its claims that hold.
+
+``step`` alone defines a model. Its other methods, such as ``observes_only`` or ``installs``, are
+claims about ``step`` that allow shortcuts, and so is the class of a stock model. A subclass that
+changes the behaviour inherits claims that were never proved for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from hearsay.base.user_errors import T, UserCodeFailed, call_with_watchdog
+from hearsay.checker.model import Model
+from hearsay.checker.models.guarded import DictOrderDependence, GuardedModel, wrapped_calls
+from hearsay.checker.models.proxy import ModelProxy
+from hearsay.checker.models.queues import UnorderedQueue
+from hearsay.checker.models.text import Text
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.call import UNREPORTED, CompareAndSet, Ok, fields_of, function_of
+from hearsay.histories.history import History
+from hearsay.histories.user_calls import restore_calls
+
+STEP_MAX_S: Final = 10.0
+"""A user's model hangs if one call of it takes this many seconds."""
+
+_HINT_METHODS: Final = frozenset({"observes_only", "installs", "needs"})
+_DISPLAY_ATTRIBUTES: Final = frozenset({"name", "describe"})
+
+
+def check_with_model(
+    model: Model[Any], history: History, check: Callable[[History, Model[Any]], Verdict]
+) -> Verdict:
+    """Return the verdict of ``check``, which gets the history and the prepared model.
+
+    Raises:
+        UserCodeFailed: The model is a user's, and has an error.
+    """
+    if is_stock(model):
+        return check(history, prepare_model(model))
+    history = restore_calls(history, model)
+    if model.independent_keys:
+        for op in history.first_of_each_function():
+            if "key" not in fields_of(op.call):
+                raise UserCodeFailed(
+                    f"the model {model.name} has independent_keys, so every call needs a field key;"
+                    f" {function_of(op.call)} has none"
+                )
+
+    def attempt(*, ordered: bool) -> Verdict:
+        hints = _trusted_hints(model)
+        wrapped = wrapped_calls(history)
+        guarded = GuardedModel(model, hints, ordered=ordered, wrapped=wrapped)
+        verdict = check(history, guarded)
+        guarded.require_purity()
+        return verdict
+
+    def work() -> Verdict:
+        try:
+            return attempt(ordered=False)
+        except DictOrderDependence:
+            return attempt(ordered=True)
+
+    return with_watchdog(model, work)
+
+
+def with_watchdog(model: Model[Any], work: Callable[[], T]) -> T:
+    """Do ``work``, which calls ``model``; raise ``UserCodeFailed`` if a user's model hangs."""
+    if is_stock(model) and not isinstance(model, GuardedModel):
+        return work()
+    return call_with_watchdog(work, f"the model {model.name}", STEP_MAX_S)
+
+
+def prepare_model(model: Model[Any]) -> Model[Any]:
+    """Return a deterministic form of ``model`` with hashable states, and only claims that hold."""
+    if not is_stock(model):
+        return GuardedModel(model, _trusted_hints(model), ordered=True)
+    if type(model) is UnorderedQueue:  # The only one that makes choices.
+        return ModelProxy(model, frozenset({"observes_only", "offers", "relies_on"}))
+    return model
+
+
+def model_for(history: History, model: Model[Any]) -> Model[Any]:
+    """Return ``model``, or a stand-in if the history has an operation that only ``step`` knows.
+
+    The algorithms for registers assume that each answer names the value held, which an
+    ``UNREPORTED`` compare-and-set does not. Those for texts know no compare-and-set at all.  Cost:
+    O(n).
+    """
+    cas_outcomes = [op.outcome for op in history.ops if isinstance(op.call, CompareAndSet)]
+    needs_proxy = bool(cas_outcomes) if type(model) is Text else Ok(UNREPORTED) in cas_outcomes
+    return ModelProxy(model, frozenset({"observes_only"})) if needs_proxy else model
+
+
+def is_stock(model: Model[Any]) -> bool:
+    """Return whether ``model`` is of one of Hearsay's own classes, and was not changed."""
+    kind = type(model)
+    if not kind.__module__.startswith(f"{__package__}."):
+        return False
+    return isinstance(model, ModelProxy) or not any(
+        hasattr(kind, name) for name in vars(model).keys() - _DISPLAY_ATTRIBUTES
+    )
+
+
+def _trusted_hints(model: Model[Any]) -> frozenset[str]:
+    """Return the claims of ``model`` that were made for its present behaviour.
+
+    A claim holds if no subclass of the class that makes it, and not the object itself, overrides
+    anything but names and descriptions.
+    """
+    kinds = [kind for kind in type(model).__mro__ if kind not in Model.__mro__]
+    layers: list[Mapping[str, object]] = [vars(model), *map(vars, kinds)]
+    trusted: set[str] = set()
+    for count, layer in enumerate(layers, start=1):
+        trusted |= _HINT_METHODS & layer.keys()
+        behaviour = {"step", "apply", "independent_keys"}.union(
+            *layers[count:]
+        ) - _DISPLAY_ATTRIBUTES
+        if any(name in behaviour and not name.startswith("__") for name in layer):
+            break
+    return frozenset(trusted)

@@ -1,0 +1,215 @@
+"""Search for the write that each read saw, where a value was written to a key more than once.
+
+Each such read leaves a choice. If one combination of choices explains the history, that is enough.
+A correct history stays correct when reads are left out. So a partial set of choices can be tested
+with all undecided reads left out; if it fails, no extension of it needs to be tried.
+
+Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. Whichever of
+the three T4 read x from, it missed that writer's y. So the history is invalid, whatever any further
+reads saw.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect, bisect_left
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Final, TypeAlias
+
+import numpy as np
+
+from hearsay.checker.transactions.inference.base import WriteIndex
+from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.txn_columns import FAILED, NO_VERSION, WRITE, TxnColumns
+
+_CANDIDATES_PER_SIDE_MAX: Final = 64
+"""A limit on guessing which write a read saw, when many writes wrote the same value.
+
+For a register, the search tries this many writes that completed before the read did, and as many
+that completed after it. For a list, it tries the same total: twice this many appends.
+"""
+
+_INITIAL_WRITER: Final = -1
+"""The pseudo-writer of the initial state, which a read of the initial value may have seen."""
+_UNDECIDED: Final = -2
+
+Decisions: TypeAlias = Mapping[int, int]
+"""Guesses about which write a read saw, where several wrote the same value.
+
+The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation).
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Ambiguity:
+    """The reads of values that were written more than once, and the writes they may have seen.
+
+    Each open question "which write was it?" is a *choice*. For a register, each read has its own
+    choice. For a list, "who appended the second 5?" is one choice for all reads, because they must
+    agree on the order of appends. The arrays ``seen_index``, ``read`` and ``choice`` have one
+    element for each time that a read saw such a value.
+
+    Attributes:
+        columns: The history.
+        writer: The micro-operation that wrote each version (a value of a key), or -1. The entries
+            of values that were written more than once do not matter.
+        seen_index: The index of the value in ``columns.seen``.
+        read: The micro-operation that read the value.
+        choice: The number of the choice that decides who wrote the value.
+        choices: The candidate writes (micro-operations) for each choice, the likeliest first.
+        is_complete: True if no possible writer was left out of ``choices``.
+        lists: True if the writes are appends.
+    """
+
+    columns: TxnColumns
+    writer: Int32s
+    seen_index: Int64s
+    read: Int64s
+    choice: Int64s
+    choices: tuple[tuple[int, ...], ...]
+    is_complete: bool
+    lists: bool
+
+    def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
+        """Guess which write each ambiguous read saw, so that ``is_valid`` accepts the guesses.
+
+        ``decided`` has the guesses that are already fixed. Return them with all others added, or
+        None if no combination is accepted. The likeliest writes are tried first. If that fails,
+        bisection finds the first bad guess, and each alternative for it is tried.
+        """
+        rest: list[tuple[int, int]] = []
+        used = set(decided.values())
+        for i in range(len(self.choices)):
+            if i not in decided:
+                rest.append((i, self._available(i, used)[0]))
+                used.add(rest[-1][1])
+
+        def guessed(count: int) -> Decisions:
+            return {**decided, **dict(rest[:count])}
+
+        if is_valid(guessed(len(rest))):
+            return guessed(len(rest))
+        if not rest or not is_valid(decided):
+            return None
+        i, _ = rest[bisect_left(range(1, len(rest)), True, key=lambda n: not is_valid(guessed(n)))]
+        for writer in self._available(i, set(decided.values())):
+            if (found := self.search(is_valid, {**decided, i: writer})) is not None:
+                return found
+        return None
+
+    def _available(self, i: int, used: set[int]) -> tuple[int, ...]:
+        """Return the writes that may be the source of a value that was read, the likeliest first.
+
+        For a register, these are all of ``self.choices[i]``. For a list such as [5 5], each 5
+        needs its own append, so the appends that are already taken (``used``) are left out. If all
+        are taken, return only the likeliest.
+        """
+        writers = self.choices[i]
+        return (
+            (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers
+        )
+
+    def resolve(self, decided: Decisions) -> TxnColumns:
+        """Return a copy of the history in which each ambiguous read saw the write guessed for it.
+
+        Writes of equal values get distinct version numbers. Reads without a guess in ``decided``
+        are left out.
+        """
+        columns = self.columns
+        write_ops = np.flatnonzero(columns.f == WRITE)
+        argument = np.full(len(columns.f), -1, dtype=np.int32)
+        argument[write_ops] = np.arange(len(write_ops))
+        # Values that nobody wrote keep a version, numbered after those that were written.
+        version = np.arange(len(columns.values), dtype=np.int32) + len(write_ops)
+        known = self.writer >= 0
+        version[known] = argument[self.writer[known]]
+        values = [*(columns.values[v] for v in columns.argument[write_ops]), *columns.values]
+        writers = np.full(len(self.choices), _UNDECIDED)
+        writers[list(decided)] = list(decided.values())
+        chosen = writers[self.choice]
+        seen = version[columns.seen]
+        seen[self.seen_index] = np.where(chosen < 0, -1, argument[np.maximum(chosen, 0)])
+        kept = np.ones(len(columns.f), dtype=np.bool_)
+        kept[self.read[chosen == _UNDECIDED]] = False
+        counts = np.diff(columns.seen_offset)
+        seen = seen[np.repeat(kept, counts) & (seen >= 0)]
+        counts[self.read[chosen == _INITIAL_WRITER]] = 0
+        return replace(
+            columns,
+            offset=np.concatenate([[0], np.cumsum(kept)])[columns.offset],
+            f=columns.f[kept],
+            key=columns.key[kept],
+            argument=argument[kept],
+            seen=seen,
+            seen_offset=np.concatenate([[0], np.cumsum(counts[kept])]),
+            version_key=np.concatenate([columns.key[write_ops], columns.version_key]),
+            values=tuple(values),
+            reset=np.full_like(columns.reset, NO_VERSION),
+        )
+
+
+def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Ambiguity:
+    """Find the reads of values that were written more than once, and their possible sources.
+
+    Cost: O(n log n).
+    """
+    write_ops = np.flatnonzero((columns.f == WRITE) & (writes.repeated[columns.argument] == 1))
+    write_ops = write_ops[np.argsort(columns.completed[writes.txn_of[write_ops]], kind="stable")]
+    writers: dict[int, list[int]] = {}
+    for m in write_ops.tolist():
+        writers.setdefault(int(columns.argument[m]), []).append(m)
+    seen_index = np.flatnonzero(writes.repeated[columns.seen])
+    reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[seen_index]
+    # A choice is identified by (version, read), or for lists by (version, nth occurrence).
+    numbers: dict[tuple[int, int], int] = {}
+    occurrences = Counter[tuple[int, int]]()
+    choice = np.empty(len(seen_index), dtype=np.int64)
+    for i, seen in enumerate(zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)):
+        choice_key = (seen[0], occurrences[seen]) if lists else seen
+        choice[i] = numbers.setdefault(choice_key, len(numbers))
+        occurrences[seen] += 1
+    candidates = _appenders if lists else _writers
+    choices = tuple(candidates(columns, writes.txn_of, i, writers[v]) for v, i in numbers)
+    is_complete = all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values())
+    return Ambiguity(columns, writes.writer, seen_index, reads, choice, choices, is_complete, lists)
+
+
+def _appenders(
+    columns: TxnColumns, txn_of: Int32s, nth: int, write_ops: list[int]
+) -> tuple[int, ...]:
+    """Return the appends that may have put the ``nth`` copy of a repeated value into a list.
+
+    The argument ``write_ops`` lists all appends of that value. Appends are indices of
+    micro-operations; the likeliest is returned first.
+    """
+    appends = np.array(write_ops)
+    failed_last = appends[np.argsort(columns.outcome[txn_of[appends]] == FAILED, kind="stable")]
+    nearest = np.argsort(np.abs(np.arange(len(write_ops)) - nth), kind="stable")
+    return tuple(failed_last[nearest[: 2 * _CANDIDATES_PER_SIDE_MAX]].tolist())
+
+
+def _writers(
+    columns: TxnColumns, txn_of: Int32s, read: int, write_ops: list[int]
+) -> tuple[int, ...]:
+    """Return the writes that a read may have seen, the likeliest first.
+
+    If the reader's own transaction wrote the value earlier, that write is the only candidate.
+    Otherwise the likeliest write is the one that completed closest in time to the read, before or
+    after.
+    """
+    own = txn_of[read]
+    for m in reversed(range(int(columns.offset[own]), read)):
+        if columns.argument[m] == columns.argument[write_ops[0]]:
+            return (m,)
+    ended_ns = int(columns.completed[own])
+    if len(write_ops) > 2 * _CANDIDATES_PER_SIDE_MAX:
+        near = bisect(write_ops, ended_ns, key=lambda m: int(columns.completed[txn_of[m]]))
+        write_ops = write_ops[
+            max(near - _CANDIDATES_PER_SIDE_MAX, 0) : near + _CANDIDATES_PER_SIDE_MAX
+        ]
+    others = [m for m in write_ops if txn_of[m] != own]
+    candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others or write_ops
+    candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
+    is_initial = columns.reset[columns.key[read]] == columns.argument[write_ops[0]]
+    return (*candidates, _INITIAL_WRITER) if is_initial else tuple(candidates)

@@ -1,0 +1,238 @@
+"""Report that no order of transactions satisfies a model, with a few of them as evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Final
+
+import numpy as np
+
+from hearsay.checker.base import Budget, Deadline, no_deadline
+from hearsay.checker.transactions.anomalies import Finding, title_of
+from hearsay.checker.transactions.backend import jit_functions
+from hearsay.checker.transactions.common_jit import RW, WR
+from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.describer import TxnDescriber
+from hearsay.checker.transactions.inference.base import Inferred, estimate_steps
+from hearsay.checker.transactions.inference.client_orders import with_client_orders
+from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
+from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver
+from hearsay.checker.transactions.polygraph.explain import ProofBuilder
+from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, TransactionRefuter
+from hearsay.checker.transactions.polygraph.solve import Solution
+from hearsay.checker.transactions.polygraph.subhistory import subhistory
+from hearsay.histories.formatting import join_names
+from hearsay.histories.txn_columns import TxnColumns
+
+_EXPECTED_CHECKS: Final = 100
+"""Shrinking a history to a small counterexample checks roughly this many subsets of it.
+
+This is not a limit. It only estimates the work, to decide whether JIT functions would save more
+time than they take to load.
+"""
+
+_READABLE_TXNS_MAX: Final = 6
+"""A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
+_PROOF_TXNS_MAX: Final = 200
+"""If the time sufficed only to shrink the evidence to more transactions, no proof is worded."""
+_PRIME: Final = 1009
+_SHUFFLE_FACTORS: Final = (541, 547, 557, 563)
+"""Multipliers that shuffle the transactions when the search for a counterexample is retried.
+
+Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.
+"""
+
+Infer = Callable[[TxnColumns], Inferred]
+
+_DESCRIPTIONS: Final = {
+    "atomic": "no order of writes lets every transaction see all or none of another's writes",
+    "causal": "no order of writes lets every transaction see all writes in its causal past",
+    "past": "a transaction read a value that was overwritten in its causal past",
+    "snapshot": "no order of transaction starts and commits explains all reads",
+    "serial": "no order of transactions explains all reads",
+}
+_ORDER_SUFFIXES: Final = {
+    "process": ", given the order within each process",
+    "realtime": ", given the real-time order",
+}
+
+
+def explain_no_order(
+    model: str,
+    inferred: Inferred,
+    describer: TxnDescriber,
+    infer: Infer,
+    budget: Budget,
+    *,
+    lists: bool,
+) -> Finding:
+    """Describe why a history lacks the order that ``model`` demands.
+
+    Args:
+        model: A key of ``ANOMALIES``.
+        inferred: The history, with what was inferred from its reads and writes.
+        describer: The helper that describes transactions in text.
+        infer: The function that made ``inferred``; it is applied to subsets of the transactions.
+        budget: Limits the time spent on reducing the evidence to a few transactions.
+        lists: True if reads return lists.
+    """
+
+    def part(rows: tuple[int, ...]) -> Inferred:
+        subset = np.array(rows, dtype=np.int64)
+        return infer(subhistory(inferred.columns, inferred.writes, subset, lists=lists))
+
+    def orders_of(subset: Inferred) -> OrderSolver:
+        return OrderSolver(subset, with_client_orders(subset), budget, lists=lists)
+
+    @cache
+    def fails(rows: tuple[int, ...]) -> bool:
+        if not rows:
+            return False
+        orders = orders_of(part(rows))
+        answer = (
+            orders.case_search(model).answer()
+            if model in FORBIDDEN_ANOMALY
+            else orders.answer(model)
+        )
+        return answer is Solution.NO_ORDER
+
+    jit_functions(_EXPECTED_CHECKS * estimate_steps(inferred.columns))
+    txns = len(inferred.columns.index)
+    rows: tuple[int, ...] = ()
+    if model in ORDER_SPECS and not lists and txns <= TXNS_MAX:
+        refuter = TransactionRefuter(inferred, ORDER_SPECS[model])
+        rows = shrink_txns(
+            refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
+        )
+    rows = rows or _minimal_subset(range(txns), fails, budget.deadline)
+    if model in FORBIDDEN_ANOMALY:
+        search = orders_of(part(rows)).case_search(model)
+        search.answer()
+        return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
+    spec = ORDER_SPECS[model]
+    description = (
+        f"{_DESCRIPTIONS[spec.kind]}{_ORDER_SUFFIXES.get(spec.anomaly.rpartition('-')[2], '')}"
+    )
+    if len(rows) > _PROOF_TXNS_MAX:
+        return Finding(kind=spec.anomaly, txns=rows, description=description)
+    shrunk = part(rows)
+    shrunk_describer = TxnDescriber(shrunk, lists=lists)
+    proof = ProofBuilder(shrunk, shrunk_describer, spec.kind, spec.ignored_edges, lists=lists)
+    lines = proof.lines() or tuple(
+        f"T{reader + 1} is a final read, so {shrunk_describer.value(version)} was written last to"
+        f" {shrunk_describer.key(int(shrunk.columns.version_key[version]))}"
+        for version, reader in shrunk.final_reader.items()
+    )
+    headline = ""
+    if spec.kind == "past" and proof.stale is not None:
+        reader, key, seen, later = proof.stale
+        value = shrunk_describer.value(seen) if seen >= 0 else shrunk_describer.initial(key)
+        what = f"read {shrunk_describer.key(key)} -> {value}"
+        what += f", although its causal past has the newer value {shrunk_describer.value(later)}"
+        description, headline = (
+            f"T{reader + 1} {what}",
+            f"{describer.processes(rows[reader])} {what}",
+        )
+    return Finding(
+        kind=spec.anomaly,
+        txns=rows,
+        description=description,
+        headline=headline,
+        details=(*describer.legend(rows, proof.keys or None), *lines),
+        alternatives=_with_original_rows(proof.alternatives, rows),
+    )
+
+
+def _explain_by_cases(
+    kind: str, cases: Sequence[Case], rows: Sequence[int], describer: TxnDescriber
+) -> Finding:
+    """Describe an anomaly that arises in each of the ``cases``, which number ``rows`` from 0."""
+
+    def phrase(step: Step) -> str:
+        one = f"T{step.src + 1}"
+        other = f"T{step.dst + 1}"
+        key = describer.key(step.key)
+        if step.kind == RW:
+            return f"{one} missed what {other} wrote to {key}"
+        return f"{other} {'read' if step.kind == WR else 'came after'} what {one} wrote to {key}"
+
+    def line(case: Case) -> str:
+        order = [f"T{first + 1} wrote before T{second + 1}" for first, second in case.assumptions]
+        cycle = join_names([phrase(step) for step in case.cycle])
+        return f"If {join_names(order)}: {cycle}" if order else cycle
+
+    return Finding(
+        kind=kind,
+        txns=tuple(rows),
+        description=f"in whichever order the writes took effect, {title_of(kind)}",
+        details=(*describer.legend(rows[:_PROOF_TXNS_MAX]), *dict.fromkeys(map(line, cases))),
+        alternatives=_with_original_rows(dict.fromkeys(case.cycle for case in cases), rows),
+    )
+
+
+def _with_original_rows(
+    cycles: Iterable[tuple[Step, ...]], rows: Sequence[int]
+) -> tuple[tuple[Step, ...], ...]:
+    """Renumber the transactions of cycles that were found in the part ``rows`` of a history."""
+    return tuple(
+        tuple(replace(step, src=rows[step.src], dst=rows[step.dst]) for step in cycle)
+        for cycle in cycles
+    )
+
+
+def shrink_txns(
+    window: range,
+    txns: int,
+    fails: Callable[[tuple[int, ...]], bool],
+    deadline: Deadline = no_deadline,
+) -> tuple[int, ...]:
+    """Return a small set of transactions for which ``fails`` is true.
+
+    Transactions are numbered from 0 to ``txns - 1``. First shrink the set ``window``. If more than
+    ``_READABLE_TXNS_MAX`` transactions remain, try again from a range twice as wide. Those tries
+    use several shuffled orders, because the order affects how far a set shrinks.
+    """
+    rows = min(
+        (_minimal_subset(candidates, fails, deadline) for candidates in (window, window[::-1])),
+        key=len,
+    )
+    if len(rows) <= _READABLE_TXNS_MAX:
+        return rows
+    margin = len(window) // 2
+    wide = range(max(0, window[0] - margin), min(txns, window[-1] + 1 + margin))
+    orders = (
+        sorted(wide, key=lambda row: (row * factor % _PRIME, row)) for factor in _SHUFFLE_FACTORS
+    )
+    return min(
+        (rows, *(_minimal_subset(candidates, fails, deadline) for candidates in orders)), key=len
+    )
+
+
+def _minimal_subset(
+    candidates: Sequence[int], fails: Callable[[tuple[int, ...]], bool], deadline: Deadline
+) -> tuple[int, ...]:
+    """Return a failing subset of the candidates that stops failing if any one member is removed.
+
+    ``candidates`` holds the candidates. Every superset of a failing set must fail too. Each round
+    finds one member: it bisects for the shortest prefix of ``candidates`` that fails together with
+    the members so far, and takes that prefix's last element. The next round searches the rest of
+    the prefix in reverse, because members usually lie close together. At the ``deadline``, all
+    candidates that are left become members.
+
+    Cost: O(log n) calls of ``fails`` for each member.
+    """
+    needed: list[int] = []
+    while candidates and not fails(tuple(sorted(needed))):
+        if deadline():
+            return tuple(sorted((*candidates, *needed)))
+        low = 0
+        high = len(candidates)
+        while high - low > 1 and not deadline():
+            middle = (low + high) // 2
+            part = tuple(sorted((*candidates[:middle], *needed)))
+            low, high = (low, middle) if fails(part) else (middle, high)
+        needed.append(candidates[high - 1])
+        candidates = candidates[: high - 1][::-1]
+    return tuple(sorted(needed))

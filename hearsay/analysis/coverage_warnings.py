@@ -1,0 +1,136 @@
+"""Warn when a live run tested less than its options suggest.  Warnings never change a verdict."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from hearsay.base.names import SECOND
+from hearsay.histories.call import Ok
+from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.histories.formatting import format_count, list_names
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import Op
+from hearsay.histories.pairing import UNFINISHED
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import RunRecord
+
+RECOVERY_NS: Final = 2 * SECOND
+"""A fault excuses missing answers for this long after its end, and for one time-out more."""
+
+HEAL_MARGIN_NS: Final = SECOND // 4
+"""A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
+
+RATE_SHARE_MIN: Final = 0.8
+RATE_SIGMAS: Final = 6
+"""Chance explains a lack of this many times the square root of the expected number of calls."""
+
+
+class _Span(NamedTuple):
+    start_ns: int
+    end_ns: int
+
+
+def coverage_warnings(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
+    """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
+
+    Also repeat the journal's notes about stalls, missing polls and stuck clients.
+
+    Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
+    """
+    notes = [event for event in without_calls(events) if isinstance(event, Note)]
+    marks = [note.time for note in notes if note.topic == "main-phase"]
+    if record.is_simulated or len(marks) < 2:
+        return []
+    options = record.options
+    main = _Span(marks[0], marks[1])
+    calls = [op for op in history.ops if op.invoked <= main.end_ns and op.outcome is not UNFINISHED]
+    fault_free = list(
+        _fault_free_spans(history.faults, main, options.operation_timeout_ms * SECOND // 1000)
+    )
+    fault_free_calls = [call for span in fault_free for call in _invoked_in(span, calls)]
+    stalls = [note for note in notes if note.stalled_ns]
+    seconds = sum(ended - began for began, ended in fault_free) / SECOND
+    return [
+        *(note.text for note in stalls[:1]),
+        *(() if stalls else _missed_rate(options, len(fault_free_calls), seconds)),
+        *_silent_nodes(options, calls, fault_free_calls),
+        *_unavailable_during_faults(history.effective_faults, calls),
+        *(note.text for note in notes if note.topic in ("polls", "clients")),
+    ]
+
+
+def _fault_free_spans(
+    faults: Sequence[FaultWindow], main: _Span, timeout_ns: int
+) -> Iterator[_Span]:
+    """Yield the parts of ``main`` in which a call can begin without being affected by a fault."""
+    began = main.start_ns
+    for fault in sorted(faults, key=lambda fault: fault.began):
+        if began < (ended := min(fault.began - timeout_ns, main.end_ns)):
+            yield _Span(began, ended)
+        began = max(began, fault.ended + timeout_ns + RECOVERY_NS)
+    if began < main.end_ns:
+        yield _Span(began, main.end_ns)
+
+
+def _invoked_in(span: _Span, calls: Sequence[Op]) -> Sequence[Op]:
+    began = attrgetter("invoked")
+    first = bisect_left(calls, span.start_ns, key=began)
+    return calls[first : bisect_right(calls, span.end_ns, key=began)]
+
+
+def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterator[str]:
+    expected = options.rate_hz * seconds
+    if call_count < min(RATE_SHARE_MIN * expected, expected - RATE_SIGMAS * math.sqrt(expected)):
+        yield (
+            f"the rate was missed: clients made {call_count / seconds:,.0f}"
+            " calls a second while no fault"
+            f" was active, not {options.rate_hz:,.0f}; raise --concurrency, or lower --rate"
+        )
+
+
+def _silent_nodes(
+    options: RunOptions, calls: Sequence[Op], fault_free_calls: Sequence[Op]
+) -> Iterator[str]:
+    without_clients = []
+    for node in (f"n{number}" for number in range(options.nodes)):
+        if any(call.node == node and isinstance(call.outcome, Ok) for call in calls):
+            continue
+        outcomes = [call.outcome for call in calls if call.node == node]
+        if any(call.node == node for call in fault_free_calls):
+            reasons = Counter(outcome.reason for outcome in outcomes if not isinstance(outcome, Ok))
+            yield (
+                f"{node} answered nothing:"
+                f" none of its {format_count(len(outcomes), 'call')} succeeded"
+                f" (most often: {reasons.most_common(1)[0][0]})"
+            )
+        elif not outcomes and options.concurrency < options.nodes:
+            without_clients.append(node)
+    if without_clients:
+        pronoun = "it" if len(without_clients) == 1 else "them"
+        yield (
+            f"{list_names(without_clients)} answered nothing:"
+            f" no client asked {pronoun}; raise --concurrency"
+        )
+
+
+def _unavailable_during_faults(faults: Sequence[FaultWindow], calls: Sequence[Op]) -> Iterator[str]:
+    spans = [_Span(fault.began, fault.ended - HEAL_MARGIN_NS) for fault in faults]
+    tried = 0
+    for call in calls:
+        for span in spans:
+            if span.start_ns <= call.invoked <= span.end_ns:
+                if isinstance(call.outcome, Ok) and call.completed <= span.end_ns:
+                    return
+                tried += 1
+                break
+    if tried:
+        yield (
+            f"nothing succeeded during the faults ({format_count(tried, 'call')} tried),"
+            " so only the"
+            " recovery from them was tested"
+        )

@@ -1,0 +1,83 @@
+"""Say what the faults of a run did to a node around a given moment."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.formatting import (
+    format_seconds,
+    join_names,
+    list_names,
+    natural_key,
+)
+from hearsay.histories.history import FaultWindow
+
+
+def describe_active_faults(faults: Sequence[FaultWindow], node: str, at_ns: int) -> str:
+    """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
+    return " and ".join(
+        f"{what} ({fault.kind} since {format_seconds(fault.began)})"
+        for fault in faults
+        if fault.began <= at_ns <= fault.ended and (what := _describe_effect(fault, node))
+    )
+
+
+def clock_shifted_nodes(faults: Sequence[FaultWindow]) -> set[str]:
+    """Return the nodes whose clocks a fault has shifted, so that their own times are unreliable."""
+    return {
+        node
+        for fault in faults
+        if effects_of(fault.kind) & Effect.SHIFTS_CLOCK
+        for node in fault.nodes
+    }
+
+
+def describe_restart_crash(
+    faults: Sequence[FaultWindow], node: str, booted_ns: int, at_ns: int
+) -> str:
+    """Name the fault that stopped ``node`` between its last known start and its death, or ""."""
+    crash = describe_latest_fault(faults, Effect.ENDS_PROCESS, node, at_ns, since_ns=booted_ns)
+    return crash and f"{node} died while restarting after a fault ({crash})"
+
+
+def faults_on_node(
+    faults: Sequence[FaultWindow], effect: Effect, node: str, since_ns: int, until_ns: int
+) -> list[FaultWindow]:
+    """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
+    return [
+        fault
+        for fault in faults
+        if node in fault.nodes
+        and since_ns <= fault.began <= until_ns
+        and effects_of(fault.kind) & effect
+    ]
+
+
+def describe_latest_fault(
+    faults: Sequence[FaultWindow], effect: Effect, node: str, at_ns: int, since_ns: int = 0
+) -> str:
+    """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
+    found = faults_on_node(faults, effect, node, since_ns, at_ns)
+    return f"{found[-1].kind} at {format_seconds(found[-1].began)}" if found else ""
+
+
+def _describe_effect(fault: FaultWindow, node: str) -> str:
+    """Describe what a fault did to a node, as in "n0 heard nothing from n1"; "" if nothing."""
+    cut_inbound = {source for source, target in fault.cuts if target == node}
+    cut_outbound = {target for source, target in fault.cuts if source == node}
+    if both := cut_inbound & cut_outbound:
+        return f"{node} had no connection to {_format_nodes(both)}"
+    if cut_inbound:
+        return f"{node} heard nothing from {_format_nodes(cut_inbound)}"
+    if cut_outbound:
+        return f"{_format_nodes(cut_outbound)} heard nothing from {node}"
+    if node in fault.nodes and effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
+        return f"the clock of {node} was wrong"
+    if node in fault.nodes and effects_of(fault.kind) & Effect.PAUSES_PROCESS:
+        return f"{node} was paused"
+    return ""
+
+
+def _format_nodes(nodes: set[str]) -> str:
+    return join_names(sorted(nodes, key=natural_key)) if len(nodes) <= 4 else list_names(nodes)

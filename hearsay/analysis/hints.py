@@ -1,0 +1,190 @@
+"""Suggest the options of ``hearsay check`` that would check a file rightly.
+
+That a model knows a file's calls is not enough: ``--model set`` can read broadcasts, but would
+demand that every read is up to date. So each suggestion follows from what the file shows about its
+test, and where the file cannot show what the system guarantees, the suggestion names the promise.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final, Self
+
+from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
+from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.assembly import assemble
+from hearsay.histories.formats.codec import Codec, CodecError, Vocabulary
+from hearsay.histories.formats.codec import Decoded as Exchanged
+from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.read import ParsedHistory
+from hearsay.histories.history import History
+from hearsay.histories.initial_state import infer_initial_values
+from hearsay.histories.notation import describe_key, describe_value
+from hearsay.histories.values import value_key
+
+_ENTRIES_MAX: Final = 20_000
+"""Suggestions are tried on at most this many entries, from the beginning of a file."""
+
+
+@dataclass(frozen=True, slots=True)
+class _FileFeatures:
+    """A file's format, the names of its calls, and its history in some form."""
+
+    format: str
+    functions: frozenset[str]
+    history: History
+
+    def has_call(self, *names: str) -> bool:
+        return not self.functions.isdisjoint(names)
+
+    def has_read_of(self, kind: type) -> bool:
+        """Return whether some read saw a value of this type."""
+        return any(
+            isinstance(op.outcome.values[0], kind)
+            for op in self.history.ops
+            if isinstance(op.call, Read) and isinstance(op.outcome, Ok)
+        )
+
+    def repeats_writes(self) -> bool:
+        """Return whether transactions write some value twice to the same key."""
+        written = [
+            (op.call.key, step.key, value_key(step.value))
+            for op in self.history.ops
+            if isinstance(op.call, Txn) and not isinstance(op.outcome, Failed)
+            for step in op.call.micro
+            if isinstance(step, Write)
+        ]
+        return len(set(written)) < len(written)
+
+
+@dataclass(frozen=True, slots=True)
+class _Suggestion:
+    """A kind of test: options that read its files, how to recognize them, and what to suggest."""
+
+    options: CheckOptions
+    matches: Callable[[_FileFeatures], bool] = lambda _: True
+    advice: str = ""
+
+    def __str__(self) -> str:
+        model, workload = self.options.model, self.options.workload
+        return (f"--model {model}" if model else f"--workload {workload}") + self.advice
+
+
+_ISOLATION_ADVICE: Final = ", with --consistency-model for the isolation that the system guarantees"
+_FRESHNESS_ADVICE: Final = ", if every answer must be up to date"
+_SUGGESTIONS: Final = (
+    _Suggestion(CheckOptions(model="key-value-store"), lambda file: file.format == "etcd-report"),
+    _Suggestion(CheckOptions(workload="append"), advice=_ISOLATION_ADVICE),
+    _Suggestion(
+        CheckOptions(workload="wr"), lambda file: not file.repeats_writes(), _ISOLATION_ADVICE
+    ),
+    _Suggestion(
+        CheckOptions(model="multi-register"), advice=", if it guarantees strict serializability"
+    ),
+    _Suggestion(
+        CheckOptions(model="key-value-store"), advice=", if it guarantees strict serializability"
+    ),
+    _Suggestion(CheckOptions(workload="broadcast"), lambda file: file.has_call("broadcast")),
+    _Suggestion(CheckOptions(workload="bank"), lambda file: file.has_call("transfer")),
+    _Suggestion(CheckOptions(workload="kafka")),
+    _Suggestion(CheckOptions(workload="echo"), lambda file: file.has_call("echo")),
+    _Suggestion(CheckOptions(workload="unique-ids")),
+    _Suggestion(CheckOptions(model="cas-register")),
+    _Suggestion(
+        CheckOptions(model="set"),
+        lambda file: file.has_call("remove", "contains"),
+        _FRESHNESS_ADVICE,
+    ),
+    _Suggestion(CheckOptions(workload="set-full"), lambda file: file.has_read_of(tuple)),
+    _Suggestion(CheckOptions(workload="counter"), lambda file: file.has_read_of(int)),
+    _Suggestion(
+        CheckOptions(model="list-append"), lambda file: file.has_read_of(tuple), _FRESHNESS_ADVICE
+    ),
+    _Suggestion(CheckOptions(model="kv"), lambda file: file.has_read_of(str), _FRESHNESS_ADVICE),
+    _Suggestion(CheckOptions(workload="total-queue"), lambda file: file.has_call("drain")),
+    _Suggestion(
+        CheckOptions(model="queue"),
+        advice=", if it is first in, first out; the models stack, priority-queue and"
+        " unordered-queue guarantee other orders",
+    ),
+    _Suggestion(
+        CheckOptions(model="mutex"),
+        advice=", if it has one holder at a time and is not reentrant; the models"
+        " reentrant-mutex, fenced-mutex and semaphore guarantee other things",
+    ),
+)
+"""The kinds of tests that a file may be from; the first that fits is suggested."""
+
+
+@dataclass(frozen=True, slots=True)
+class _SamplingCodec:
+    """A form that interprets nothing, and only keeps the first entries of a file."""
+
+    entries: list[HistoryEntry] = field(default_factory=list)
+    vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
+
+    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        del nil_is_absent
+        self.entries.extend(entries[:_ENTRIES_MAX])
+        return self
+
+    def read(
+        self, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Iterable[Exchanged]:
+        del invocation, completion
+        return ()
+
+
+def suggest_options(read: Callable[[Codec], ParsedHistory]) -> str:
+    """Return the options that suit a file, such as "--workload bank"; "" if none are known.
+
+    ``read`` reads the file in the form that it is given.
+    """
+    sampler = _SamplingCodec()
+    try:
+        reading = read(sampler)
+    except MalformedHistory:
+        return ""
+    return next(map(str, _matching_suggestions(reading, sampler.entries)), "")
+
+
+def _matching_suggestions(
+    reading: ParsedHistory, entries: Sequence[HistoryEntry]
+) -> Iterator[_Suggestion]:
+    """Yield the kinds that fit a file.  Our own formats have no entries, and need no form."""
+    for suggestion in _SUGGESTIONS:
+        codec, history = check_spec_of(suggestion.options).codec, reading.history
+        if entries:
+            try:
+                history = assemble(entries, codec, in_order=False).history
+            except CodecError:
+                continue
+        firsts = history.first_of_each_function()
+        names = {entry.f for entry in entries} or {functions_of(op.call)[0] for op in firsts}
+        if (
+            firsts
+            and all(codec.vocabulary.allows(op.call) for op in firsts)
+            and suggestion.matches(_FileFeatures(reading.format, frozenset(names), history))
+        ):
+            yield suggestion
+
+
+def initial_state_hint(history: History) -> str:
+    """Return a hint to use ``--initial`` if a key had a value before any write; else ""."""
+    seen = infer_initial_values(history, before_writes=True)
+    if not seen:
+        return ""
+    key, value = next(iter(seen.items()))
+    message = (
+        f"{describe_key(key)} was read as {describe_value(value)} before any operation changed it."
+    )
+    unknown = "--initial unknown to accept whatever was read first."
+    if len(set(map(value_key, seen.values()))) > 1:
+        # One value for all keys would turn the first reads of the others into violations.
+        return f"{message} If the keys did not begin empty, add {unknown}"
+    quoted = shlex.quote(json.dumps(value))
+    return f"{message} If that was its initial value, add --initial {quoted}, or {unknown}"

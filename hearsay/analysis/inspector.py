@@ -1,0 +1,178 @@
+"""Let a system add to the verdict and the report of a run what only its own files show."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextvars import copy_context
+from functools import partial
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any, Final, TypeVar
+
+from hearsay.analysis.diagnosis import (
+    Diagnosis,
+    diagnose_by_faults,
+    diagnose_by_messages,
+    lost_addition,
+)
+from hearsay.analysis.messages import NO_MESSAGES, Messages, recorded_messages
+from hearsay.analysis.traces import read_run_traces
+from hearsay.base.errors import BadInput
+from hearsay.base.loading import load
+from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.messages import FILE_BYTES_MAX, read_counts, read_messages
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.histories.journal import Journal
+from hearsay.histories.pairing import history_of
+from hearsay.runs.options import RunOptions
+from hearsay.runs.project import resolve_in_project
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.system_table import SYSTEMS
+
+T = TypeVar("T")
+
+INSPECTOR_TIMEOUT_S: Final = 120.0
+
+
+class Inspector:
+    """Reads the files that the nodes of a run left behind, to check them and to explain failures.
+
+    Inherit from it, override what you need, and name your class in ``System.inspector``::
+
+        class Logs(Inspector):
+            def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+                for node in anomaly.nodes:
+                    if "recovering" in (self.directory / "nodes" / node / "server.log").read_text():
+                        return Diagnosis(f"{node} served while it recovered", (node,))
+                return super().diagnose(anomaly)
+
+        class Store(System):
+            inspector = "store.py:Logs"
+
+    Hearsay makes one whenever it checks a run, also later and without the ``System``.  A method
+    that raises, hangs or returns something else ends the command with exit code 2.  All times are
+    nanoseconds on the clock of the history.
+
+    Attributes:
+        directory: The directory of the run; ``nodes/n0`` in it is that of the first node.
+        record: Its ``run.json``: ``record.options.nodes``, ``record.options.settings`` ...
+        events: Its journal.
+        history: The operations and faults in that journal.
+    """
+
+    def __init__(
+        self, directory: Path, record: RunRecord, events: Sequence[Event], history: History
+    ) -> None:
+        self.directory: Final = directory
+        self.record: Final = record
+        self.events: Final = events
+        self.history: Final = history
+
+    def check(self, budget: Budget) -> Mapping[str, Verdict]:
+        """Return further verdicts by name, which become part of the run's verdict.
+
+        For example ``{"checksums": Invalid((anomaly,))}``, or ``{}`` if there is nothing to report.
+        """
+        del budget
+        return {}
+
+    def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+        """Return the cause of ``anomaly``; by default, the fault that came between its answers.
+
+        If all messages were recorded, the default for a lost element is what became of them.
+        """
+        lost = lost_addition(self.history, anomaly)
+        path = RunDirectory(self.directory).messages
+        if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
+            return diagnose_by_messages(self.history, lost, read_messages(path))
+        return diagnose_by_faults(self.history, anomaly)
+
+    def warnings(self) -> Sequence[str]:
+        """Return remarks that are printed with the verdict, such as "n1 wrote no log"."""
+        return ()
+
+    def exercised(self) -> Mapping[str, int]:
+        """Return how often the nodes did each thing worth testing, such as ``{"compactions": 3}``.
+
+        A campaign adds these up for its live runs, and names those that stay 0 as never reached.
+        """
+        return {}
+
+    def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
+        """Return events of the nodes that are not in ``Node.trace``; roles and logs are drawn."""
+        return {}
+
+    def messages(self, moments: Sequence[int]) -> Messages:
+        """Return the messages for the report's space-time diagram: those sent near ``moments``.
+
+        By default they are those in the run's ``messages.jsonl``, if it has one.  It is asked
+        before ``routes`` and ``diagnose``, which may use what it has found out.
+        """
+        path = RunDirectory(self.directory).messages
+        return recorded_messages(path, moments) if path.exists() else NO_MESSAGES
+
+    def routes(self) -> Mapping[int, str]:
+        """Return, by the index of an operation, a text that says which nodes handled it."""
+        return {op.index: f"asked {op.node}" for op in self.history.ops if op.node}
+
+
+def load_inspector(
+    run: RunDirectory, record: RunRecord, events: Sequence[Event], history: History
+) -> Inspector:
+    """Return the inspector of a stored run; raise ``BadInput`` if a user's cannot be loaded."""
+    assert run.is_trusted, "a stored run must not choose the code that is loaded"
+    return call_inspector(
+        inspector_class(record.options), run.path, record, events, history, returns=Inspector
+    )
+
+
+def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
+    """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
+    if not run.traces():
+        return read_run_traces(run, run.read_record(), journal.events).events()
+    run = resolve_in_project(run, {"workload_place": None})
+    inspector = load_inspector(run, run.read_record(), journal.events, history_of(journal))
+    return call_inspector(inspector.traces, returns=Mapping, value_type=Sequence)
+
+
+def inspector_class(options: RunOptions) -> type[Inspector]:
+    """Return the inspector of the system that a run tested, without loading that system.
+
+    Raises:
+        BadInput: The user's class cannot be loaded.
+    """
+    # Simulated runs do not name theirs, so the table answers for Hearsay's own systems.
+    if (entry := SYSTEMS.get(options.system)) is not None:
+        return resolve_name(entry.inspector) if entry.inspector else Inspector
+    if not options.inspector:
+        return Inspector
+    found = load(options.inspector, type, "System.inspector")
+    if not issubclass(found, Inspector):
+        raise BadInput(f"System.inspector: {options.inspector} does not inherit from Inspector")
+    return found
+
+
+def call_inspector(
+    method: Callable[..., T], *arguments: object, returns: Any, value_type: Any = object
+) -> T:
+    """Call a method of an inspector, and check the types of its result and of the values in it.
+
+    Raises:
+        UserCodeFailed: The method is a user's, and raises, hangs or returns something else.
+    """
+    label = method.__qualname__
+    with wrap_user_errors(label, method):
+        result = call_with_watchdog(
+            partial(copy_context().run, method, *arguments), label, INSPECTOR_TIMEOUT_S
+        )
+    values = result.values() if isinstance(result, Mapping) else ()
+    if not isinstance(result, returns) or not all(
+        isinstance(value, value_type) for value in values
+    ):
+        raise user_error_in(method, f"{label} returned {result!r:.80}; see help(hearsay.Inspector)")
+    return result

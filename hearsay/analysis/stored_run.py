@@ -1,0 +1,200 @@
+"""Check a run from its files alone, so that checking it again gives the same verdict."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from msgspec import structs
+
+from hearsay.analysis.checks import journal_checks, run_checker, run_checks
+from hearsay.analysis.coverage_warnings import coverage_warnings
+from hearsay.analysis.harness_stalls import check_discounting_stalls
+from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
+from hearsay.analysis.metrics import limit_verdicts, metrics_of
+from hearsay.analysis.requested_checkers import checkers_of
+from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
+from hearsay.base.errors import BadInput
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.failover import check_failover, check_leader_named
+from hearsay.checker.metrics import Metric
+from hearsay.checker.outages import (
+    STALLS,
+    Impact,
+    check_stalls,
+    impact_of,
+    no_failover_warning,
+    stalls_of,
+)
+from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
+from hearsay.checker.verdict import Verdict, combine
+from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
+from hearsay.histories.cluster.messages import read_counts
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.runs.project import resolve_in_project
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
+from hearsay.runs.workload_file import workload_of
+from hearsay.workloads.base import Workload
+from hearsay.workloads.limits import limits_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Analysis:
+    """Everything that is known of a checked run; all times are on the clock of its journal.
+
+    Attributes:
+        workload, checkers: Those of the run; ``None`` and empty if the workload was left out.
+        events: The journal.
+        history: The operations and faults in it.
+        verdicts: One for each checker, by name, in the order in which they are shown.
+        metrics: What was measured, by name.
+        impact: What the faults did, in a live run.
+        timeline: Roles, terms and log positions of the nodes over time, for drawing.
+        traces: The events that each node recorded, by its name.
+        warnings: Parts of files that were left out, such as a torn last line; and the ways in which
+            the run tested less than was asked, such as a missed rate.
+        inspector: Knows what the system's own files say about the run.
+    """
+
+    record: RunRecord
+    workload: Workload | None
+    checkers: tuple[Checker, ...]
+    events: tuple[Event, ...]
+    history: History
+    verdicts: Mapping[str, Verdict]
+    metrics: Mapping[str, Metric]
+    impact: Impact | None = None
+    timeline: ClusterTimeline
+    traces: Mapping[str, Sequence[NodeEvent]]
+    warnings: tuple[str, ...]
+    inspector: Inspector
+
+    @property
+    def verdict(self) -> Verdict:
+        return combine(self.verdicts.values())
+
+
+def analyze(
+    run: RunDirectory,
+    budget: Budget,
+    *,
+    with_workload: bool = True,
+    objects: UserObjects = NO_OBJECTS,
+) -> Analysis:
+    """Read the files of ``run``, and let every checker check them.
+
+    Unless ``with_workload``, the workload's checkers are left out, and its file is not imported.
+
+    Raises:
+        BadInput: ``run.json`` is broken, or its workload is unknown or cannot be loaded.
+        HistoryError: The journal or a trace is malformed.
+    """
+    run = resolve_in_project(run, None if with_workload else {"workload_place": None})
+    record = run.read_record()
+    try:
+        workload = workload_of(record.options, objects) if with_workload else None
+        checkers = () if workload is None else checkers_of(record.options, workload)
+    except BadInput as error:
+        other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
+        hint = other if record.options.workload_place else ""
+        raise BadInput(f"{run.record}: {error}{hint}") from error
+    journal = read_journal(run.journal)
+    history = history_of(journal)
+    inspector = load_inspector(run, record, journal.events, history)
+    cluster_events = without_calls(journal.events)
+    node_traces = read_run_traces(run, record, journal.events)
+    traces = {
+        **node_traces.events(),
+        **call_inspector(inspector.traces, returns=Mapping, value_type=Sequence),
+    }
+    warnings = list(map(str, call_inspector(inspector.warnings, returns=list | tuple)))
+    if journal.torn is not None:
+        warnings.insert(0, f"{journal.file}: {journal.torn}")
+    warnings += [*node_traces.warnings, *coverage_warnings(record, cluster_events, history)]
+    # This check takes linear time, so it comes before the searches that may use up the budget.
+    invariants = invariant_verdicts(run, cluster_events, node_traces, budget)
+    by_name = {each.name: each for each in checkers}
+    verdicts = check_discounting_stalls(
+        lambda it: run_checks(by_name, it, budget), history, cluster_events
+    )
+    checks = journal_checks(journal.events, history, traces)
+    verdicts |= {name: check() for name, check in checks.items()}
+    verdicts |= invariants
+    limits = limits_of(workload, record.options.workload_options)
+    measure = partial(
+        metrics_of, workload=workload, limits=limits, counts=read_counts(run.messages)
+    )
+    metrics = measure(history)
+    verdicts |= check_discounting_stalls(
+        lambda it: limit_verdicts(limits, metrics if it is history else measure(it), it),
+        history,
+        cluster_events,
+    )
+    impact = None
+    if not record.is_simulated:
+        nodes = [f"n{number}" for number in range(record.options.nodes)]
+        stalls = list(stalls_of(journal.events, history, nodes))
+        impact = structs.replace(
+            impact_of(cluster_events, history, nodes, stalls),
+            exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
+        )
+        if not record.options.automatic_failover:
+            impact = structs.replace(impact, attempts=())
+        is_paced = any(isinstance(it, JournalHeader) and it.is_paced for it in cluster_events[:1])
+        failover_verdict = check_failover(impact.attempts)
+        if record.options.automatic_failover and impact.faults and len(nodes) > 1:
+            failover_verdict = failover_verdict or check_leader_named(cluster_events)
+        if is_paced and failover_verdict is not None:
+            verdicts["failover"] = failover_verdict
+        elif impact.attempt_kinds and not impact.failovers:
+            warnings.append(no_failover_warning(impact.attempt_kinds))
+        if record.options.stall_max_s is not None:
+            verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
+    if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts:
+        warnings.append(NO_INVARIANT_WARNING)
+    for name, verdict in call_inspector(
+        inspector.check, budget, returns=Mapping, value_type=Verdict
+    ).items():
+        verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
+    return Analysis(
+        record=record,
+        workload=workload,
+        checkers=checkers,
+        events=journal.events,
+        history=history,
+        verdicts=verdicts,
+        metrics=metrics,
+        impact=impact,
+        timeline=cluster_timeline(traces),
+        traces=traces,
+        warnings=tuple(warnings),
+        inspector=inspector,
+    )
+
+
+def checks_of(
+    checkers: Iterable[Checker],
+    events: Sequence[Event],
+    history: History,
+    traces: Mapping[str, Sequence[NodeEvent]],
+    budget: Budget,
+) -> dict[str, Callable[[], Verdict]]:
+    """Return a map from check name to a function that runs the check and returns its verdict.
+
+    Args:
+        checkers: The checkers of the run's workload.
+        events: The contents of the run's journal.
+        history: The operations and faults in that journal.
+        traces: The events that each node recorded, if any.
+    """
+    checks: dict[str, Callable[[], Verdict]] = {
+        checker.name: partial(run_checker, checker, history, budget) for checker in checkers
+    }
+    return checks | journal_checks(events, history, traces)

@@ -1,0 +1,172 @@
+"""Check the invariants of a log by partial traces and polls, and read those traces."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.analysis.checks import run_guarded
+from hearsay.base.names import SECOND
+from hearsay.checker.base import Budget, Deadline
+from hearsay.checker.raft.invariants import FactSource, check_invariants
+from hearsay.checker.raft.ledger import Ledger
+from hearsay.checker.raft.partial_traces import record_partial_traces
+from hearsay.checker.raft.polls import record_polls
+from hearsay.checker.verdict import Observations, Verdict
+from hearsay.histories.cluster.event import Event, FaultBegan, JournalHeader, without_calls
+from hearsay.histories.cluster.fault_effects import may_lose_data
+from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, to_node_event
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.formats.traces import read_partial_trace
+from hearsay.histories.formatting import join_names, natural_key
+from hearsay.histories.journal import read_polls
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.trace_digests import modified_traces
+
+NO_INVARIANT_WARNING: Final = (
+    "no invariant was exercised: nothing that the nodes told could break one"
+)
+
+_MARGIN_NS: Final = 600 * SECOND
+"""A time further than this from the run is on another clock, and is ignored."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeTraces:
+    """The arguments of ``record_partial_traces``, and remarks on what was left out."""
+
+    steps: Mapping[str, Sequence[PartialEvent]]
+    warnings: tuple[str, ...] = ()
+    reports_restarts: bool = False
+    may_lose_state: Collection[str] = ()
+
+    @property
+    def is_timed(self) -> bool:
+        return any(step.at is not None for steps in self.steps.values() for step in steps)
+
+    def record(self, ledger: Ledger, deadline: Deadline) -> Observations:
+        """Enter their facts in ``ledger``; this is a source for ``check_invariants``."""
+        return record_partial_traces(
+            self.steps,
+            ledger,
+            records_restarts=self.reports_restarts,
+            damaged=self.may_lose_state,
+            deadline=deadline,
+        )
+
+    def events(self) -> dict[str, Sequence[NodeEvent]]:
+        """Return the events that have a time and say enough to be shown."""
+        shown: dict[str, Sequence[NodeEvent]] = {}
+        for node, steps in self.steps.items():
+            if events := [event for step in steps if (event := to_node_event(step)) is not None]:
+                shown[node] = events
+        return shown
+
+
+def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event]) -> NodeTraces:
+    """Read what the nodes wrote to ``Node.trace``, with times on the clock of the journal.
+
+    Raises:
+        HistoryError: A trace is malformed.
+    """
+    files = run.partial_traces()
+    nodes = [f"n{number}" for number in range(record.options.nodes)]
+    changed = [Path(name).stem for name in modified_traces(run, [f"{n}.jsonl" for n in nodes])]
+    if not files and not changed:
+        return NodeTraces(steps={})
+    end = max(
+        (event.time for event in events[-1:] if not isinstance(event, JournalHeader)), default=0
+    )
+
+    def to_journal_time(at_ns: float) -> float | None:
+        at_ns -= record.clock_origin_ns
+        return at_ns if -_MARGIN_NS < at_ns < end + _MARGIN_NS else None
+
+    traces = {n: read_partial_trace(path, n) for n, path in files.items() if n not in changed}
+    lost = [
+        f"the trace of {node} was changed or lost after the run, so it is left out"
+        for node in changed
+    ]
+    silent = _missing_trace_warnings([node for node in nodes if node not in changed], traces)
+    return NodeTraces(
+        steps=dict.fromkeys(nodes, ()) | _map_times(traces, to_journal_time),
+        # Hearsay has killed the nodes itself, so torn lines are no news.
+        warnings=(
+            *lost,
+            *_unknown_field_warnings(traces),
+            *silent,
+        ),
+        reports_restarts=True,
+        # A fault of the user's own may do anything to a disk.
+        may_lose_state={
+            node
+            for event in without_calls(events)
+            if isinstance(event, FaultBegan) and may_lose_data(event.kind)
+            for node in event.nodes or nodes
+        },
+    )
+
+
+def read_trace_files(files: Mapping[str, Path]) -> NodeTraces:
+    """Read the file of each node; times begin at the earliest one.  Raises HistoryError."""
+    traces = {node: read_partial_trace(path, node) for node, path in files.items()}
+    steps = [step for trace in traces.values() for step in trace.steps]
+    origin = min((step.at for step in steps if step.at is not None), default=0)
+    named = {str(member) for step in steps for member in step.members or step.voters or ()}
+    # Members may go by other names than their files.
+    nodes = sorted(named | traces.keys() if named & traces.keys() else traces, key=natural_key)
+    torn = (
+        f"{trace.file}: line {line} is incomplete and was left out"
+        for trace in traces.values()
+        for line in trace.torn_lines
+    )
+    return NodeTraces(
+        steps=dict.fromkeys(nodes, ()) | _map_times(traces, lambda at_ns: at_ns - origin),
+        warnings=(*torn, *_unknown_field_warnings(traces), *_missing_trace_warnings(nodes, traces)),
+    )
+
+
+def _map_times(
+    traces: Mapping[str, PartialTrace], time_of: Callable[[float], float | None]
+) -> dict[str, Sequence[PartialEvent]]:
+    return {
+        node: [s if s.at is None else replace(s, at=time_of(s.at)) for s in trace.steps]
+        for node, trace in traces.items()
+    }
+
+
+def _unknown_field_warnings(traces: Mapping[str, PartialTrace]) -> Iterator[str]:
+    """Yield a remark on each unknown field, with the place where it occurs first."""
+    reported: set[str] = set()
+    for trace in traces.values():
+        for field, line in trace.unknown_fields.items():
+            if field not in reported:
+                reported.add(field)
+                yield f"{trace.file}: line {line}: the field {field} is unknown, and was not used"
+
+
+def _missing_trace_warnings(
+    nodes: Sequence[str], traces: Mapping[str, PartialTrace]
+) -> Iterator[str]:
+    if silent := [node for node in nodes if node not in traces or not traces[node].steps]:
+        yield f"{join_names(silent)} wrote no trace"
+
+
+def invariant_verdicts(
+    run: RunDirectory, events: Sequence[Event], traces: NodeTraces, budget: Budget
+) -> dict[str, Verdict]:
+    """Return the verdict on the invariants by its name; nothing if none could be checked.
+
+    ``events`` is the journal of ``run``.  Raises ``HistoryError`` if the evidence is malformed.
+    """
+    sources: list[FactSource] = [partial(traces.record, deadline=budget.deadline)]
+    if run.polls.exists():
+        sources.append(partial(record_polls, list(read_polls(run.polls)), events))
+    verdict = run_guarded(partial(check_invariants, sources))
+    return {} if verdict is None else {"raft": verdict}

@@ -1,0 +1,252 @@
+"""Blame a user's code for its errors: say what went wrong, and at which of the user's lines."""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+import sysconfig
+import threading
+import traceback
+import weakref
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from queue import Empty, SimpleQueue
+from types import CodeType, FrameType
+from typing import Any, Final, TypeAlias, TypeVar
+
+from hearsay.base.errors import BadInput
+
+T = TypeVar("T")
+_JobQueue: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
+
+_HANG_SAMPLES: Final = 20
+"""A call hangs if it is found running this many times in a row."""
+
+USER_ERROR_TYPES: Final = (
+    TypeError,
+    AttributeError,
+    NameError,
+    ImportError,
+    SyntaxError,
+    AssertionError,
+    NotImplementedError,
+    RecursionError,
+    LookupError,
+    ArithmeticError,
+    ValueError,
+)
+"""Exception types that indicate a bug in the user's code rather than a failure of the system.
+
+Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
+"""
+
+_NOT_USER_CODE: Final = (
+    str(Path(__file__).parents[1]),
+    str(Path(sysconfig.get_path("stdlib")).resolve()),
+)
+"""Directories of code that the user did not write, besides every site-packages."""
+
+BUNDLED_DIR: Final = Path(__file__).parents[1] / "system_under_test" / "databases"
+"""The directory of the bundled systems.  Error messages treat its files as user code."""
+
+
+class UserCodeFailed(BadInput):
+    """The user's code has a bug that affects the whole run; the message says where and what."""
+
+
+class UserException(Exception):
+    """Wraps an exception (``__cause__``) from the user's code, and says where it was raised.
+
+    Attributes:
+        message: The message without the location: the exception's type and text.
+        is_user_error: True if this is a bug in the user's code, not a failure of the system.
+    """
+
+    def __init__(self, error: BaseException, location: str | None) -> None:
+        text = ": ".join(line.strip() for line in str(error).splitlines())
+        self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
+        super().__init__(f"{self.message} ({location})" if location else self.message)
+        self.__cause__ = error
+        if isinstance(error, Exception):
+            # Library errors and decoding errors may come from a bad answer, not from a user's bug.
+            is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
+            self.is_user_error = is_plain and isinstance(error, USER_ERROR_TYPES)
+        else:
+            # By name, because asyncio is slow to import, and checking a file does not need it.
+            self.is_user_error = type(error).__name__ != "CancelledError"
+
+
+@contextmanager
+def wrap_user_errors(label: str, function: Callable[..., object]) -> Iterator[None]:
+    """Turn whatever the block raises, even ``SystemExit``, into ``UserCodeFailed``.
+
+    The block calls ``function``, and ``label`` names it: "the checker lists_are_sorted". If both
+    the function and all code that it ran are Hearsay's, the error is ours, and passes unchanged.
+    """
+    try:
+        yield
+    except (UserCodeFailed, KeyboardInterrupt, MemoryError, GeneratorExit):
+        raise
+    except BaseException as error:
+        if is_internal_error(error, function):
+            raise
+        raise UserCodeFailed(f"{label} raised {wrap_exception(error, function)}") from error
+
+
+def user_error_in(function: Callable[..., object], problem: str) -> UserCodeFailed:
+    """Return the error for a ``problem`` with what ``function`` returned, naming its line."""
+    location = defined_at(function)
+    return UserCodeFailed(f"{problem} ({location})" if location else problem)
+
+
+def call_with_watchdog(work: Callable[[], T], label: str, seconds: float) -> T:
+    """Do ``work`` once, as ``WatchdogThread.run`` does."""
+    return WatchdogThread().run(work, label, seconds)
+
+
+class WatchdogThread:
+    """A thread for work that calls user code.  It ends when this object is freed."""
+
+    def __init__(self) -> None:
+        self._thread: threading.Thread | None = None
+
+    def run(self, work: Callable[[], T], label: str, seconds: float) -> T:
+        """Do ``work``, which may take long, but give up if one call into user code hangs.
+
+        Raises:
+            UserCodeFailed: One call into user code, which ``label`` names, lasted ``seconds``.
+            BaseException: Whatever ``work`` raises.
+        """
+        thread = self._thread
+        if thread is None or not thread.is_alive():  # A forked process has no threads.
+            thread = self._start()
+        results: SimpleQueue[tuple[T, BaseException | None]] = SimpleQueue()
+        try:
+            self._jobs.put((work, results))
+            result, error = _wait_for(results, thread, label, seconds)
+        except (
+            BaseException
+        ):  # In a notebook, it would spin on for as long as the JIT function lives.
+            self._thread = None
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(
+                ctypes.c_ulong(thread.ident or 0), ctypes.py_object(KeyboardInterrupt)
+            )
+            raise
+        if error is not None:
+            raise error
+        return result
+
+    def _start(self) -> threading.Thread:
+        self._jobs: _JobQueue = SimpleQueue()
+        weakref.finalize(self, self._jobs.put, None)
+        self._thread = threading.Thread(
+            target=_serve, args=(self._jobs,), name="user code", daemon=True
+        )
+        self._thread.start()
+        return self._thread
+
+
+def _serve(jobs: _JobQueue) -> None:
+    with suppress(KeyboardInterrupt):  # Its work was given up just as that ended.
+        while (job := jobs.get()) is not None:
+            try:
+                job[1].put((job[0](), None))
+            except BaseException as error:  # noqa: BLE001  The caller's thread raises it again.
+                job[1].put((None, error))
+            del job  # It may refer to the ``WatchdogThread``.
+
+
+def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, seconds: float) -> T:
+    previous, samples = None, 0
+    while samples < _HANG_SAMPLES:
+        try:
+            return results.get(timeout=seconds / _HANG_SAMPLES)
+        except Empty:
+            frame = next((each for each in _stack(thread) if _is_user_code(each.f_code)), None)
+            previous, samples = frame, samples + 1 if frame is not None and frame is previous else 0
+    raise UserCodeFailed(f"{label} did not return within {seconds:g} s ({blocked_at(thread)})")
+
+
+def call_with_timeout(function: Callable[..., T], *arguments: object, seconds: float) -> T:
+    """Call ``function`` in a thread of its own and return its answer.
+
+    Raises:
+        UserException: The function raised any exception, or did not return within ``seconds``.
+    """
+    results: list[T | UserException] = []
+
+    def work() -> None:
+        try:
+            results.append(function(*arguments))
+        except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
+            results.append(wrap_exception(error, function))
+
+    thread = threading.Thread(target=work, name="user code", daemon=True)
+    thread.start()
+    thread.join(seconds)
+    if not results:
+        timeout = TimeoutError(f"the function did not return within {seconds:g} s")
+        raise UserException(timeout, blocked_at(thread) or defined_at(function))
+    if isinstance(results[0], UserException):
+        raise results[0]
+    return results[0]
+
+
+def blocked_at(thread: threading.Thread) -> str | None:
+    """Return the location of the user code that ``thread`` is executing, or ``None``."""
+    return _innermost_user_frame((frame.f_code, frame.f_lineno) for frame in _stack(thread))
+
+
+def defined_at(function: Callable[..., object]) -> str | None:
+    """Return the location where ``function`` is defined, or ``None`` if it is not user code."""
+    code = getattr(function, "__code__", None)
+    return None if code is None else _innermost_user_frame([(code, code.co_firstlineno)])
+
+
+def wrap_exception(error: BaseException, function: Callable[..., object]) -> UserException:
+    """Return ``error``, which a call of ``function`` raised, with its place in the user's code."""
+    return UserException(error, _raised_at(error) or defined_at(function))
+
+
+def is_internal_error(error: BaseException, function: Callable[..., object]) -> bool:
+    """Return whether ``function``, and all code that it ran to raise ``error``, are Hearsay's."""
+    module = str(getattr(function, "__module__", ""))
+    return module.startswith("hearsay.") and _raised_at(error) is None
+
+
+def _raised_at(error: BaseException) -> str | None:
+    if isinstance(error, SyntaxError) and error.filename is not None:
+        return f"{error.filename}:{error.lineno}"
+    walked = traceback.walk_tb(error.__traceback__)
+    return _innermost_user_frame((frame.f_code, line) for frame, line in walked)
+
+
+def _stack(thread: threading.Thread) -> list[FrameType]:
+    """Return the frames that ``thread`` is executing, the outermost first."""
+    frame = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
+    frames: list[FrameType] = []
+    while frame is not None:
+        frames.append(frame)
+        frame = frame.f_back
+    return frames[::-1]
+
+
+def _innermost_user_frame(calls: Iterable[tuple[CodeType, int]]) -> str | None:
+    """Return the innermost stack frame in user code as "FILE:LINE, in NAME", or ``None``.
+
+    ``calls`` are code objects with line numbers, the outermost first.
+    """
+    location = None
+    for code, line in calls:
+        if _is_user_code(code):
+            location = f"{code.co_filename}:{line}, in {code.co_name}"
+    return location
+
+
+def _is_user_code(code: CodeType) -> bool:
+    file = code.co_filename
+    is_installed = file.startswith(("<", *_NOT_USER_CODE)) or any(
+        folder in file for folder in ("/site-packages/", "/dist-packages/")
+    )
+    return not is_installed or Path(file).parent == BUNDLED_DIR

@@ -1,0 +1,483 @@
+"""Conduct a campaign: hand out the remaining work, and record the results.
+
+A campaign consists of independent work items: making a run, repeating or shrinking a failed run, or
+running the canary.  Each finished item yields a record; if an item is performed twice, the first
+record counts.  When a campaign is resumed, the items without a record are performed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
+from itertools import chain
+from operator import attrgetter
+from pathlib import Path
+from statistics import median_high
+from typing import Final, Protocol, Self
+
+import msgspec
+
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
+from hearsay.campaign.code_under_test import code_under_test
+from hearsay.campaign.groups import Group, group_findings, pending_reruns, pending_shrinks
+from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.records import (
+    KNOWN,
+    CampaignDirectory,
+    CampaignLocked,
+    CampaignRecord,
+    CampaignResults,
+    Record,
+    TaskResult,
+    pending_tasks,
+    read_campaign,
+)
+from hearsay.campaign.run_durations import durations_for
+from hearsay.campaign.sampling import TIME
+from hearsay.campaign.simulator import has_simulator
+from hearsay.campaign.spec import (
+    NO_CANARY,
+    Spec,
+    choices_of,
+    known_failures_of,
+    raw_run_options,
+    tasks_of,
+)
+from hearsay.campaign.startup import StartupTracker
+from hearsay.campaign.summary import EndReason, is_finished, planned_tasks
+from hearsay.campaign.task import Task, required_tasks
+from hearsay.checker.failover import FailoverAttempt
+from hearsay.library.shrink import default_jobs
+from hearsay.runs.index import RunFilter, RunIndex
+from hearsay.runs.provenance import git_commit
+from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
+
+RESERVED_SHARE: Final = 1 / 3
+"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
+LIVE_SHRINK_S: Final = 60.0
+"""A short campaign reserves more than that share, up to this many seconds, for live trials."""
+TRIALS_MIN: Final = 10
+"""A live run is shrunk only if there is time for this many trials; else the search goes on."""
+OVERRUN_FACTOR: Final = 1.05
+"""At this multiple of the time limit, shrinking and repeating failed runs is given up."""
+SHRINK_MARGIN_S: Final = 2.0
+"""Shrinking ends this long before the time limit, since its result must still be stored."""
+KNOWN_RUNS_KEPT_MAX: Final = 3
+"""Only this many runs with the same known failures stay in the store; there may be hundreds."""
+
+
+class _OutOfTime(Exception): ...
+
+
+class CannotRun(Exception):
+    """The system does not run at all, perhaps because its server is not installed."""
+
+    def __init__(self, result: TaskResult) -> None:
+        kind = BadInput if result.is_bad_input else EnvironmentFailure
+        self.error: Final = kind(result.cause)
+        """What a single run would have raised."""
+
+
+class Workers(Protocol):
+    """A pool of processes that perform work items, on this machine or on many."""
+
+    @property
+    def count(self) -> int:
+        """Return the number of jobs (such as runs or shrinks) that can be executed in parallel."""
+
+    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+        """Run the work items on the workers, and yield (item, result) as each one finishes.
+
+        ``items`` is consumed lazily, because earlier results may change which items remain.
+        """
+
+
+class CampaignWatcher(Protocol):
+    """A listener that is told about the progress of a campaign."""
+
+    def on_phase(self, phase: str, total: int) -> None: ...
+
+    def on_record(self, record: Record) -> None: ...
+
+
+def open_campaign(
+    store: Path,
+    file: Path | None,
+    spec: Spec,
+    text: str,
+    *,
+    resume: bool = False,
+    seed: int | None = None,
+) -> tuple[CampaignDirectory, CampaignRecord]:
+    """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
+
+    Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
+    Fresh seeds count up from ``seed``, if it is given.
+
+    Raises:
+        BadInput: The file of known failures, or an option of random runs, is wrong.
+        EnvironmentFailure: The store cannot be written.
+    """
+    folder = store / CAMPAIGNS / spec.name
+    now = utc_now()
+    record = CampaignRecord(
+        file=str(file or ""),
+        text=text,
+        spec=spec,
+        first_fresh=fresh_seed() if seed is None else seed,
+        started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
+        commit=git_commit(),
+        choices=choices_of(spec),
+        known=known_failures_of(spec),
+        subject=code_under_test(file, raw_run_options(spec)),
+    )
+    try:
+        RunStore(store).make_folder(folder)
+        if resume and (found := _find_resumable(folder, record)) is not None:
+            return found
+        directory = CampaignDirectory(make_unique_dir(folder, now.strftime("%Y%m%dT%H%M%SZ")))
+    except OSError as error:
+        raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
+    directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    return directory, record
+
+
+class Coordinator:
+    """Runs or resumes one campaign, until all its items are done or its time is up."""
+
+    def __init__(
+        self,
+        directory: CampaignDirectory,
+        record: CampaignRecord,
+        workers: Workers,
+        watcher: CampaignWatcher,
+    ) -> None:
+        """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
+        self.spec = record.spec
+        self.tasks = list(tasks_of(record.spec, record.first_fresh, record.choices))
+        """The planned runs; those that have begun have the sizes that they got."""
+        self.findings = directory.read_findings()
+        self._directory = directory
+        self._workers = workers
+        self._watcher = watcher
+        self._clock = RunClock()
+        last_s = max((result.at for result in self.findings.by_task.values()), default=0.0)
+        self._prior_elapsed_s = max(last_s, self.findings.seconds / workers.count)
+        self._overheads_s: list[float] = []
+        """The seconds that each random run took beyond what was expected."""
+        self._end_reason = EndReason.COMPLETE
+        self._failure_count = sum(result.has_failed for result in self.findings.by_task.values())
+        self._urgent_signatures: set[str] = set()
+        self._required = required_tasks(self.tasks)
+        self._startup = StartupTracker(self.tasks, self.findings)
+        self._started = set(self.findings.by_task)
+        self._waiting = self._runnable_tasks()
+        self._slowest_s = {True: 0.0, False: 0.0}
+        """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
+        self._choices = record.choices
+        self._durations: dict[int, dict[str, float]] = {}
+        self._failover_attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
+        """The faults on a leader so far, by ``Task.configuration``."""
+        for result in self.findings.by_task.values():
+            self.tasks[result.task] = _with_durations(self.tasks[result.task], result.sizes)
+            self._update_estimates(result)
+
+    @property
+    def elapsed_s(self) -> float:
+        """Return how long the campaign has taken, including the time before it was resumed."""
+        return self._prior_elapsed_s + self._clock.now() / 1e9
+
+    @property
+    def is_unable_to_start(self) -> bool:
+        """Return whether all results so far are of random runs that could not be made."""
+        return all(
+            result.verdict == "environment" and self.tasks[result.task].is_random
+            for result in self.findings.by_task.values()
+        )
+
+    def run(self) -> EndReason:
+        """Run the canary, make the runs and examine the failures, as far as time allows.
+
+        Raises:
+            CannotRun: No random run could be made, not even with the system's defaults.
+            EnvironmentFailure: Records cannot be written, or no workers are left.
+        """
+        try:
+            self._run_phase("self-test", self._canary_jobs())
+            self._run_tasks()
+            while items := self._triage_jobs(self.groups()):
+                self._run_phase("examining failures", self._within_budget(items), len(items))
+                self._run_tasks()  # Time may be left.
+        except KeyboardInterrupt:
+            return EndReason.INTERRUPTED
+        except _OutOfTime:
+            pending = pending_tasks(planned_tasks(self.tasks, self.findings), self.findings)
+            return EndReason.BUDGET_SPENT if pending else self._end_reason
+        return self._end_reason
+
+    def check_deadline(self) -> None:
+        """End ``run`` if the time is over; call this while it waits.
+
+        A run that has begun is always awaited: its worker interrupts it if it takes too long.
+        """
+        limit_s = self.spec.budget.seconds or math.inf
+        if (
+            self.elapsed_s > OVERRUN_FACTOR * limit_s
+            and self._started <= self.findings.by_task.keys()
+        ):
+            raise _OutOfTime
+
+    def _run_tasks(self) -> None:
+        self._waiting = self._runnable_tasks()
+        total = sum(not task.is_probe for task in pending_tasks(self.tasks, self.findings))
+        self._run_phase("running", _PollingIterator(self._next_job), total)
+
+    def _next_job(self) -> Job | None:
+        due = (task for task in self._startup.probes_due() if task.number not in self._started)
+        # However late it is, the user must learn whether the system starts at all.
+        probes = (task for task in due if self.is_unable_to_start or self._has_time_for(task))
+        if (task := next(chain(probes, self._waiting), None)) is None:
+            return self._urgent_shrink()
+        self._started.add(task.number)
+        limit_s = self.spec.budget.seconds
+        return RunJob(task=task, seconds_left=None if limit_s is None else limit_s - self.elapsed_s)
+
+    def groups(self) -> list[Group]:
+        return group_findings(self.findings)
+
+    def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
+        self._watcher.on_phase(phase, total)
+        for _, result in self._workers.imap_unordered(items):
+            record = result
+            if isinstance(record, TaskResult):
+                durations = self._durations.pop(record.task, {})
+                record = msgspec.structs.replace(
+                    record, at=round(self.elapsed_s, 1), sizes=durations
+                )
+                if self._is_redundant_known(record):  # ``delete_orphan_runs`` deletes it.
+                    record = msgspec.structs.replace(record, run="")
+            if self.findings.add(record):
+                self._directory.append(record)
+                self._update_estimates(record)
+                self._failure_count += isinstance(record, TaskResult) and record.has_failed
+                self._watcher.on_record(record)
+                if isinstance(record, TaskResult):
+                    self._record_startup(record)
+
+    def _record_startup(self, result: TaskResult) -> None:
+        self._startup.record(task := self.tasks[result.task], result)
+        if task.is_probe and self.is_unable_to_start:
+            raise CannotRun(result)
+        if task.is_probe:
+            self._waiting = self._runnable_tasks()  # Those that had to wait for it come first.
+
+    def _is_redundant_known(self, new: TaskResult) -> bool:
+        """Return whether ``new`` shows only known failures, of which enough runs are kept."""
+        if new.verdict != KNOWN or self.spec.keep == "all":
+            return False
+        return (
+            sum(result.known == new.known for result in self.findings.by_task.values())
+            >= KNOWN_RUNS_KEPT_MAX
+        )
+
+    def _update_estimates(self, record: Record) -> None:
+        """Update the estimates of how long the next run, and the next failover, will take."""
+        if isinstance(record, TaskResult) and record.impact is not None:
+            self._failover_attempts[self.tasks[record.task].configuration] += record.impact.attempts
+        if isinstance(record, TaskResult) and self.tasks[record.task].is_random:
+            self._overheads_s.append(record.seconds - self.tasks[record.task].expected_seconds)
+        elif isinstance(record, TaskResult):
+            is_live = self.tasks[record.task].live
+            self._slowest_s[is_live] = max(self._slowest_s[is_live], record.seconds)
+
+    def _canary_jobs(self) -> list[Job]:
+        if self.spec.canary == NO_CANARY or self.findings.canary is not None:
+            return []
+        return [CanaryJob(bug=self.spec.canary)]
+
+    def _runnable_tasks(self) -> Iterator[Task]:
+        """Yield each waiting run that is required or still fits into the time.
+
+        Time is reserved for shrinking and repeating failures, and that reserve grows as failures
+        are found. So this is lazy: whether a run fits is decided only when a worker is free.
+        """
+        waiting = (task for task in self.tasks if task.number not in self._started)
+        for task in filter(self._startup.allows, waiting):
+            if self._failure_count >= (self.spec.budget.failures or math.inf):
+                self._end_reason = EndReason.ENOUGH_FAILURES
+                return
+            # Sizing only lengthens a run, and takes too long for thousands that will not fit.
+            durations = self._durations_for(task) if task.live and self._has_time_for(task) else {}
+            if self._has_time_for(sized := _with_durations(task, durations)):
+                self.tasks[task.number], self._durations[task.number] = sized, durations
+                yield sized
+            elif not task.is_extra:
+                self._end_reason = EndReason.BUDGET_SPENT
+
+    def _has_time_for(self, task: Task) -> bool:
+        is_required = task.number in self._required
+        return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
+
+    def _durations_for(self, task: Task) -> dict[str, float]:
+        budget = self.spec.budget
+        fixed = None if task.choices_index is None else self._choices[task.choices_index].fixed
+        return durations_for(
+            task,
+            self._failover_attempts[task.configuration],
+            seconds_left=min(
+                (budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2
+            ),
+            may_lengthen="time_s" not in task.given_options if fixed is None else TIME not in fixed,
+        )
+
+    def _urgent_shrink(self) -> Job | None:
+        """Return a shrinking that cannot wait for the last runs, since its time has begun."""
+        if self._fits(self._reserved_s()):
+            return None
+        for job in self._triage_jobs(self.groups()):
+            if isinstance(job, ShrinkJob) and job.signature not in self._urgent_signatures:
+                self._urgent_signatures.add(job.signature)
+                return job
+        return None
+
+    def _triage_jobs(self, groups: list[Group]) -> list[Job]:
+        tasks = {task.number: task for task in self.tasks}
+        chosen = self._shrinkable(groups)
+        parallelism = max(1, min(self._workers.count, default_jobs()) // max(1, len(chosen)))
+        items: list[Job] = [
+            ShrinkJob(
+                task=tasks[result.task], signature=result.found[0], run=result.run, jobs=parallelism
+            )
+            for result in chosen
+        ]
+        items += [
+            RerunJob(task=tasks[result.task], attempt=attempt)
+            for result, attempt in pending_reruns(groups, tasks, self.spec.budget.reruns)
+        ]
+        return list(self._within_budget(items))
+
+    def _within_budget(self, items: Iterable[Job]) -> Iterator[Job]:
+        """Yield items lazily, skipping those that no longer fit in the campaign's time limit."""
+        limit_s = self.spec.budget.seconds
+        for job in items:
+            if not self._fits(self._expected_s(job)):
+                self._end_reason = EndReason.BUDGET_SPENT
+            elif isinstance(job, ShrinkJob) and limit_s is not None:
+                yield msgspec.structs.replace(
+                    job, seconds_left=limit_s - self.elapsed_s - SHRINK_MARGIN_S
+                )
+            else:
+                yield job
+
+    def _fits(self, seconds: float) -> bool:
+        limit_s = self.spec.budget.seconds
+        return limit_s is None or self.elapsed_s + seconds <= limit_s
+
+    def _reserved_s(self) -> float:
+        """Return the seconds to reserve for shrinking and repeating the failures found so far."""
+        if (limit_s := self.spec.budget.seconds) is None:
+            return 0.0
+        reserve_s = max(limit_s * RESERVED_SHARE, LIVE_SHRINK_S)
+        chosen = self._shrinkable(group_findings(self._failures()), reserve_s)
+        tasks = [self.tasks[result.task] for result in chosen]
+        needed_s = sum(
+            # Live trials keep all workers busy.
+            self.spec.budget.shrink_seconds * (1 if has_simulator(task) else self._workers.count)
+            + self.spec.budget.reruns * task.expected_seconds
+            for task in tasks
+        )
+        reserve_s = limit_s * RESERVED_SHARE if all(map(has_simulator, tasks)) else reserve_s
+        return min(reserve_s, needed_s / self._workers.count)
+
+    def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[TaskResult]:
+        """Return the failed runs to shrink, as far as their live trials fit into ``seconds``."""
+        chosen = []
+        budget = self.spec.budget
+        seconds = min(seconds, (budget.seconds or math.inf) - self.elapsed_s)
+        for result in pending_shrinks(groups, budget.groups):
+            trials_s = TRIALS_MIN * result.seconds / min(self._workers.count, default_jobs())
+            needed_s = (
+                0
+                if has_simulator(self.tasks[result.task])
+                else min(trials_s, budget.shrink_seconds)
+            )
+            if needed_s <= seconds:
+                chosen.append(result)
+                seconds -= needed_s
+        return chosen
+
+    def _failures(self) -> CampaignResults:
+        """Return the first hundred invalid runs: enough to estimate the number of causes."""
+        failing = {
+            n: result for n, result in self.findings.by_task.items() if result.verdict == "invalid"
+        }
+        return CampaignResults(
+            by_task=dict(list(failing.items())[:100]), shrunk=self.findings.shrunk
+        )
+
+    def _expected_s(self, job: Job) -> float:
+        match job:
+            case ShrinkJob():
+                return min(self.spec.budget.shrink_seconds, 5.0)
+            case RunJob(task=task) | RerunJob(task=task) if task.is_random:
+                return task.expected_seconds + median_high(self._overheads_s or [0.0])
+            case RunJob(task=task) | RerunJob(task=task):
+                return max(task.expected_seconds, self._slowest_s[task.live])
+            case CanaryJob():
+                return 0.0
+
+
+def _with_durations(task: Task, durations: dict[str, float]) -> Task:
+    return msgspec.structs.replace(task, given_options=task.given_options | durations)
+
+
+class _PollingIterator:
+    """An iterator that asks for each item, and so may have more after it has run dry."""
+
+    def __init__(self, poll: Callable[[], Job | None]) -> None:
+        self._poll = poll
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Job:
+        if (job := self._poll()) is None:
+            raise StopIteration
+        return job
+
+
+def delete_orphan_runs(store: Path, campaign: str, findings: CampaignResults) -> int:
+    """Delete the stored runs of a campaign that ``findings`` does not mention; return how many.
+
+    These runs were interrupted, are duplicates, or repeat a known failure.  Call this only when no
+    worker is running.
+    """
+    with closing(RunIndex(store)) as index:
+        index.refresh()
+        found = index.search(RunFilter(campaign=campaign))
+    orphans = [run.name for run in found if run.name not in findings.run_names]
+    for name in orphans:
+        RunStore(store).delete(RunDirectory(store / name))
+    return len(orphans)
+
+
+def _find_resumable(
+    folder: Path, wanted: CampaignRecord
+) -> tuple[CampaignDirectory, CampaignRecord] | None:
+    """Find the latest campaign in ``folder`` that can be resumed, or return ``None``.
+
+    It must be unfinished, have the same files and code as ``wanted``, and not be in use by another
+    process.
+    """
+    resume_key = attrgetter("text", "commit", "known", "subject")
+    for path in sorted((path for path in folder.iterdir() if path.is_dir()), reverse=True):
+        try:
+            record = read_campaign(path)
+            if resume_key(record) == resume_key(wanted) and not is_finished(path):
+                return CampaignDirectory(path), record
+        except (BadInput, CampaignLocked):
+            continue
+    return None

@@ -1,0 +1,409 @@
+"""Perform one campaign item in a worker process: a run, a rerun, a shrink, or the canary.
+
+An item may be performed more than once, perhaps on different machines.  Only its first result
+record counts; stored runs that no record refers to are deleted later.
+"""
+
+from __future__ import annotations
+
+import math
+import signal
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Final, assert_never
+
+from msgspec import structs
+
+from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos
+from hearsay.base.wall_clock import RunClock
+from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob, WorkerSettings
+from hearsay.campaign.known_failures import KnownFailure, without_signatures
+from hearsay.campaign.records import (
+    KNOWN,
+    NO_EFFECT,
+    TOLERATED,
+    CanaryResult,
+    Record,
+    RerunResult,
+    ShrinkJobResult,
+    TaskResult,
+)
+from hearsay.campaign.simulator import ShrunkRun, has_simulator, simulator_for, simulator_of
+from hearsay.campaign.task import Task
+from hearsay.checker.causes import RULES, Cause, Tolerance
+from hearsay.checker.liveness import has_recovered
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import Inconclusive, Invalid, combine
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.histories.errors import HistoryError
+from hearsay.histories.formatting import format_count
+from hearsay.library.run import RunWatcher, make_run
+from hearsay.library.run_result import RunResult
+from hearsay.library.shrink import shrink_live
+from hearsay.live.executor import Watcher
+from hearsay.planning.resolve import RunSpec, resolve
+from hearsay.report.text import failure_lines
+from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
+from hearsay.runs.system_table import BUILT_IN
+from hearsay.runs.verdict_file import anomaly_labels, describe_verdict, verdict_message
+from hearsay.shrinking.reproduction import describe_size
+from hearsay.system_under_test.definition import recovery_timeout_s
+
+CANARY_RUNS_MAX: Final = 50
+OVERTIME_MAX_S: Final = 120.0
+"""A run may outlast the budget by its system's recovery time-out, but by no more than this.
+
+Any sooner, nobody could tell a slow system from one that is stuck.
+"""
+_KILL_GRACE_S: Final = 30.0
+"""A run is interrupted this long before its worker is killed, so that it can still be checked."""
+_NO_ANSWER_CAUSES: Final = (Cause.NOT_SERVING, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS)
+_META_CHECKERS: Final = ("answers", "faults", "vacuity")
+"""These checkers check whether a run proves anything, and not whether the system is correct."""
+
+
+def run_job(settings: WorkerSettings, job: Job) -> Record:
+    """Do one job of a campaign (a run, rerun, shrink or canary), and return its result.
+
+    An error during the job becomes part of the result.
+
+    Raises:
+        EnvironmentFailure: This worker cannot find the campaign in the run store.
+    """
+    require_store(settings)
+    clock = RunClock()
+    watcher = _UnattendedWatcher()
+    try:
+        match job:
+            case RunJob(task=task):
+                return _task_result(
+                    settings, task, _run_task(settings, task, watcher, job.seconds_left), clock
+                )
+            case RerunJob(task=task):
+                return _rerun_result(job, _run_task(settings, task, watcher), clock)
+            case ShrinkJob():
+                return _shrink(settings, job, clock)
+            case CanaryJob(bug=bug):
+                return _run_canary(settings, bug, clock)
+            case _:
+                assert_never(job)
+    except BadInput as error:
+        problem = str(error)
+        is_bad_input = True
+    except (HearsayError, HistoryError, OSError) as error:
+        problem = str(error)
+        is_bad_input = False
+    except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
+        problem = _describe_crash(error)
+        is_bad_input = False
+    record = failure_record(job, problem, _elapsed_s(clock))
+    if isinstance(record, TaskResult):
+        return structs.replace(record, is_bad_input=is_bad_input, logs=_run_name(watcher.directory))
+    return record
+
+
+def require_store(settings: WorkerSettings) -> None:
+    """Raise ``EnvironmentFailure`` if this worker cannot find the campaign in the run store."""
+    if not (_store(settings).root / CAMPAIGNS / settings.campaign / "campaign.json").is_file():
+        raise EnvironmentFailure(
+            f"{settings.store}: this worker cannot find the store of the campaign; on every machine"
+            " it must have the same path"
+        )
+
+
+def failure_record(job: Job, problem: str, seconds: float) -> Record:
+    """Return the record of an item that could not be performed; ``problem`` says why."""
+    match job:
+        case RunJob(task=task):
+            return TaskResult(
+                task=task.number,
+                verdict="environment",
+                sentence=f"The environment failed: {problem}",
+                cause=problem,
+                found=(),
+                faults=(),
+                run="",
+                seconds=seconds,
+            )
+        case RerunJob(task=task, attempt=attempt):
+            return RerunResult(
+                task=task.number,
+                attempt=attempt,
+                verdict="environment",
+                found=(),
+                run="",
+                seconds=seconds,
+            )
+        case ShrinkJob(task=task):
+            return ShrinkJobResult(
+                task=task.number, shape=(), story=(), run="", problem=problem, seconds=seconds
+            )
+        case CanaryJob(bug=bug):
+            return CanaryResult(bug=bug, seed=None, found=(), runs=0, seconds=seconds)
+        case _:
+            assert_never(job)
+
+
+def _describe_crash(error: Exception) -> str:
+    """Describe a bug in Hearsay, with the line at which it raised ``error``."""
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    where = f"{Path(frame.filename).name}:{frame.lineno}"
+    return f"a bug in Hearsay: {type(error).__name__}: {error} ({where})"
+
+
+class _UnattendedWatcher(RunWatcher):
+    directory: RunDirectory | None = None
+    """The directory of the live run, once it has one."""
+
+    def running(
+        self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]
+    ) -> AbstractContextManager[Watcher]:
+        self.directory = run
+        return super().running(spec, run, now)
+
+    def on_result(self, run: RunResult) -> None:
+        if run.incomplete is not None and run.exit_code is ExitCode.BAD_INPUT:
+            raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
+
+
+def _run_task(
+    settings: WorkerSettings, task: Task, watcher: RunWatcher, seconds_left: float | None = None
+) -> RunResult:
+    seconds = settings.budget.check_seconds
+    keep_valid = settings.keep == "all"
+    if task.live:
+        store = _store(settings)
+        spec = resolve(task.options())
+        limit_s = max(
+            settings.budget.task_seconds - _KILL_GRACE_S, settings.budget.task_seconds / 2
+        )
+        if seconds_left is not None:
+            planned_s = task.expected_seconds + (spec.options.failover_time_s or 0)
+            overtime_s = min(recovery_timeout_s(spec.system), OVERTIME_MAX_S)
+            limit_s = min(limit_s, max(seconds_left, planned_s) + overtime_s)
+        with _interrupting_after(limit_s):
+            run = make_run(store, spec, watcher, check_seconds=seconds, campaign=settings.campaign)
+        if run and not keep_valid and run.directory is not None:
+            store.delete(run.directory)
+            return replace(run, directory=None, report=None)
+        return run
+    return simulator_for(task).run(
+        task,
+        _store(settings),
+        check_seconds=seconds,
+        keep_valid=keep_valid,
+        campaign=settings.campaign,
+    )
+
+
+@contextmanager
+def _interrupting_after(seconds: float) -> Iterator[None]:
+    """Interrupt the live run in this context as Ctrl-C does; it then heals, ends and is checked."""
+    # A run handles SIGINT only once its nodes have started, so the signal is repeated.
+    old_sigint = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    old_sigalrm = signal.signal(signal.SIGALRM, lambda *_: signal.raise_signal(signal.SIGINT))
+    timer = signal.setitimer(signal.ITIMER_REAL, seconds, 1)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, *timer)
+        signal.signal(signal.SIGALRM, old_sigalrm)
+        signal.signal(signal.SIGINT, old_sigint)
+
+
+def verdict_in_campaign(run: RunResult, task: Task) -> str:
+    """Return the word by which a campaign counts a run, according to ``RULES``."""
+    if not isinstance(overall := run.overall, Inconclusive):
+        return run.word
+    is_random = task.is_random or (task.is_extra and not task.live)  # A seed chooses a whole world.
+    rule = RULES[overall.cause]
+    match rule.tolerance:
+        case Tolerance.IN_ANY_RUN:
+            return NO_EFFECT if overall.cause is Cause.NO_EFFECT else TOLERATED
+        case Tolerance.IN_RANDOM_RUNS if is_random and run.faults:
+            return TOLERATED
+        case Tolerance.IN_RANDOM_RUNS | Tolerance.NEVER:
+            return "environment" if rule.exit_code is ExitCode.ENVIRONMENT else run.word
+        case _:
+            assert_never(rule.tolerance)
+
+
+def _cause(run: RunResult) -> str:
+    return run.overall.cause.value if isinstance(run.overall, Inconclusive) else ""
+
+
+def _task_result(
+    settings: WorkerSettings, task: Task, run: RunResult, clock: RunClock
+) -> TaskResult:
+    decided = {name: it for name, it in run.verdicts.items() if not isinstance(it, Inconclusive)}
+    early_end = f" ({run.incomplete.reason})" if run.incomplete else ""
+    result = TaskResult(
+        task=task.number,
+        verdict=verdict_in_campaign(run, task),
+        sentence=run.message + early_end,
+        description=describe_verdict(run.overall) + early_end,
+        cause=_cause(run),
+        found=(),
+        faults=run.faults,
+        run=_run_name(run.directory),
+        seconds=_elapsed_s(clock),
+        effective=_effective_faults(run),
+        impact=run.impact,
+        checked=tuple(name for name in decided if name not in _META_CHECKERS),
+        invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
+    )
+    if result.verdict == "invalid":
+        result = apply_known_failures(result, task, run, settings.known)
+    if result.verdict == NO_EFFECT and run.directory and settings.keep != "all":
+        _store(settings).delete(run.directory)
+        result = structs.replace(result, run="")
+    return result
+
+
+def apply_known_failures(
+    result: TaskResult, task: Task, run: RunResult, entries: Sequence[KnownFailure]
+) -> TaskResult:
+    """Add what is new in an invalid run to its record.
+
+    If nothing is, the run becomes ``KNOWN``, unless a check could not decide, for a cause that is
+    neither tolerated nor a consequence of the known failure.
+    """
+    matches = {
+        number: entry.signature
+        for number, entry in enumerate(entries)
+        if entry.signature in run.signatures and entry.applies_to(run.options, run.faults)
+    }
+    result = structs.replace(result, known=tuple(matches))
+    if not (new := without_signatures(run.verdicts, matches.values())):
+        rest = replace(run, verdicts=dict(_inconclusive_checks(run)))
+        verdict = verdict_in_campaign(rest, task)
+        if not rest.verdicts or verdict in (NO_EFFECT, TOLERATED):
+            return structs.replace(result, verdict=KNOWN)
+        return structs.replace(
+            result,
+            verdict=verdict,
+            sentence=rest.message,
+            description=describe_verdict(rest.overall),
+            cause=_cause(rest),
+        )
+    overall = combine(new.values())
+    lines = failure_lines(new, run.history, "see the report")
+    return structs.replace(
+        result,
+        sentence=verdict_message(overall),
+        description=describe_verdict(overall),
+        found=signatures(new),
+        evidence=tuple(lines),
+    )
+
+
+def _inconclusive_checks(run: RunResult) -> Iterator[tuple[str, Inconclusive]]:
+    """Yield the checks of an invalid run that could not decide, unless its failure is why."""
+    liveness = run.verdicts.get("liveness")
+    is_down = isinstance(liveness, Invalid) and not has_recovered(run.events)
+    for name, verdict in run.verdicts.items():
+        undecided = verdict.undecided if isinstance(verdict, Invalid) else verdict
+        if isinstance(undecided, Inconclusive):
+            is_consequence = (
+                is_down and verdict is not liveness and undecided.cause in _NO_ANSWER_CAUSES
+            )
+            if not is_consequence:
+                yield name, undecided
+
+
+def _effective_faults(run: RunResult) -> tuple[str, ...]:
+    """Return the kinds of the faults that took effect, or that may have broken the run."""
+    effects = {it.fault: it.effect for it in run.events if isinstance(it, FaultEnded)}
+    began = (it for it in run.events if isinstance(it, FaultBegan))
+    counted = (True, None) if run.anomalies else (True,)
+    return tuple(sorted({it.kind for it in began if effects.get(it.fault) in counted}))
+
+
+def _rerun_result(job: RerunJob, run: RunResult, clock: RunClock) -> RerunResult:
+    return RerunResult(
+        task=job.task.number,
+        attempt=job.attempt,
+        verdict=verdict_in_campaign(run, job.task),
+        found=run.signatures,
+        run=_run_name(run.directory),
+        seconds=_elapsed_s(clock),
+    )
+
+
+def _shrink(settings: WorkerSettings, job: ShrinkJob, clock: RunClock) -> Record:
+    shrunk = simulator_for(job.task).shrink(settings, job) if has_simulator(job.task) else ""
+    if isinstance(shrunk, str) and job.task.live:
+        left_s = math.inf if job.seconds_left is None else job.seconds_left - _elapsed_s(clock)
+        shrunk = _shrink_live(settings, job, min(left_s, settings.budget.shrink_seconds))
+    if isinstance(shrunk, str):
+        return failure_record(job, shrunk, _elapsed_s(clock))
+    return ShrinkJobResult(
+        task=job.task.number,
+        shape=shrunk.fault_kinds,
+        story=shrunk.narrative,
+        run=_run_name(shrunk.run),
+        problem="",
+        failures=shrunk.failures,
+        trials=shrunk.trials,
+        seconds=_elapsed_s(clock),
+    )
+
+
+def _shrink_live(settings: WorkerSettings, job: ShrinkJob, seconds: float) -> ShrunkRun | str:
+    """Shrink a failed run by running its system again, and store the result; or say why not."""
+    result = shrink_live(
+        _store(settings),
+        RunDirectory(Path(settings.store) / job.run),
+        anomaly=job.signature,
+        seconds=seconds,
+        jobs=job.jobs,
+        campaign=settings.campaign,
+    )
+    if not result.total.completed:
+        return "time ran out"
+    if result.best is None or result.run is None or result.run.directory is None:
+        what = "no smaller run failed" if result.is_deterministic else "it did not fail again"
+        return f"{what} in {format_count(result.total.completed, 'trial')}"
+    if result.best == result.original:
+        return f"no smaller run failed in {format_count(result.total.completed, 'trial')}"
+    kinds = (event.kind for event in result.run.events if isinstance(event, FaultBegan))
+    size = f"{describe_size(result.best)}; {result.failure_rate}"
+    narrative = (size, *map(str.strip, result.best.schedule.describe().splitlines()))
+    fault_kinds = tuple(dict.fromkeys(kinds))
+    return ShrunkRun(
+        result.run.directory,
+        fault_kinds,
+        narrative,
+        result.best_counts.failures,
+        result.best_counts.completed,
+    )
+
+
+def _run_canary(settings: WorkerSettings, bug: str, clock: RunClock) -> CanaryResult:
+    for seed in range(CANARY_RUNS_MAX):
+        if found := anomaly_labels(
+            simulator_of(BUILT_IN).run_mutant(bug, seed, settings.budget.check_seconds)
+        ):
+            return CanaryResult(
+                bug=bug, seed=seed, found=found, runs=seed + 1, seconds=_elapsed_s(clock)
+            )
+    return CanaryResult(
+        bug=bug, seed=None, found=(), runs=CANARY_RUNS_MAX, seconds=_elapsed_s(clock)
+    )
+
+
+def _elapsed_s(clock: RunClock) -> float:
+    return round(clock.now() / 1e9, 3)
+
+
+def _store(settings: WorkerSettings) -> RunStore:
+    return RunStore(Path(settings.store))
+
+
+def _run_name(run: RunDirectory | None) -> str:
+    return "" if run is None else f"{run.path.parent.name}/{run.path.name}"

@@ -1,0 +1,152 @@
+"""``hearsay list faults``: list the kinds of faults, and say which work on a system here."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any, Final
+
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import Nanos, NodeId
+from hearsay.cli.terminal import print_columns, print_text
+from hearsay.nemesis.catalogue import Catalogue
+from hearsay.nemesis.kinds import (
+    SAMPLE_NODES,
+    faults_of,
+    is_default_variant,
+    unknown_kind_message,
+    variants_of,
+    without_variant,
+)
+from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.faults import node_names
+from hearsay.planning.resolve import require_environment, resolve
+from hearsay.runs.options import RunOptions
+from hearsay.runs.parsing import parse_options
+
+_DEFAULT_VARIANTS_NOTE: Final = "A kind alone chooses among the variants with a star."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _FaultInfo:
+    """What a kind or variant does to one system on this machine; ``--json`` prints these fields.
+
+    Attributes:
+        faults: The faults from which a run picks.
+        why_not: Why it does not work, or which of its faults are missing and why; else "".
+    """
+
+    kind: str
+    summary: str
+    works: bool
+    in_all: bool = False
+    means: tuple[str, ...] = ()
+    faults: tuple[str, ...] = ()
+    why_not: str = ""
+
+
+def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bool) -> ExitCode:
+    """Print all kinds of faults, or all about the kind ``name``, for a run with these options.
+
+    Raises:
+        BadInput: An option is wrong, or the system supports no kind of that name.
+        EnvironmentFailure: This machine cannot make such a run at all.
+    """
+    options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
+    spec = resolve(options, Schedule(steps=(heal_at(Nanos(0)),)))
+    is_for_a_run = any(value is not None for value in raw_options.values())
+    nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
+    if is_for_a_run:  # No fault works where no run does.
+        require_environment(spec)
+    catalogue = spec.catalogue
+    kinds = _fault_infos(catalogue, nodes)
+    if name is not None:
+        if name not in kinds:
+            raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
+        if not kinds[name].works:
+            raise BadInput(f"{name}: {kinds[name].why_not}")
+    if as_json:
+        found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
+        print(json.dumps(found, indent=2))
+    elif name is not None:
+        _print_details(kinds[name], [kinds[variant] for variant in variants_of(name)])
+    elif is_for_a_run:
+        _print_list([kinds[kind] for kind in catalogue.distinct_kinds()])
+    else:
+        print_columns([(kind, _overview(kinds[kind])) for kind in kinds if ":" not in kind])
+        print_text(f"\nName a variant as in kill:loop. {_DEFAULT_VARIANTS_NOTE}")
+    return ExitCode.VALID
+
+
+def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _FaultInfo]:
+    supported = catalogue.supported(nodes)
+    routine = catalogue.default_kinds(nodes)
+    kinds = {}
+    for kind, entry in catalogue.kinds.items():
+        if kind not in supported:
+            reason = catalogue.explain_unsupported(kind, nodes)
+            kinds[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
+            continue
+        kinds[kind] = _FaultInfo(
+            kind=kind,
+            summary=entry.summary,
+            works=True,
+            in_all=(without_variant(kind) if is_default_variant(kind) else kind) in routine,
+            means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
+            faults=tuple(form.describe() for form in supported[kind]),
+            why_not="; ".join(
+                f"without {some}" for some in catalogue.describe_missing(kind, nodes)
+            ),
+        )
+    return kinds
+
+
+def _print_list(kinds: Sequence[_FaultInfo]) -> None:
+    """Print the kinds that work, under their means; then the others, by the reason."""
+    working, unsupported = defaultdict(list), defaultdict(list)
+    for each in kinds:
+        if each.works:
+            working[_describe_mechanism(each)].append(each)
+        else:
+            unsupported[each.why_not].append(each.kind)
+    width = max(len(each.kind) for each in kinds)
+    parts = []
+    for mechanism, group in working.items():
+        rows = (
+            f"  {each.kind:{width}}  {each.summary}"
+            + (f" ({each.why_not})" if each.why_not else "")
+            for each in group
+        )
+        parts.append("\n".join((f"{mechanism}:", *rows)))
+    if unsupported:
+        rows = (f"  {', '.join(names)}:\n      {reason}" for reason, names in unsupported.items())
+        parts.append("\n".join(("Not here:", *rows)))
+    print_text("\n\n".join(parts))
+
+
+def _overview(kind: _FaultInfo) -> str:
+    variants = ", ".join(_starred(name).partition(":")[2] for name in variants_of(kind.kind))
+    return f"{kind.summary} ({variants})" if variants else kind.summary
+
+
+def _starred(variant: str) -> str:
+    return variant + ("*" if is_default_variant(variant) else "")
+
+
+def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
+    print_text(f"{kind.kind}: {kind.summary}.")
+    print_text("; ".join(filter(None, (_describe_mechanism(kind), kind.why_not))) + ".")
+    print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
+    for fault in kind.faults:
+        print_text(f"  {fault}")
+    if variants:
+        print_text(f"\n{_DEFAULT_VARIANTS_NOTE}\n")
+        print_columns([(_starred(each.kind), each.summary) for each in variants])
+
+
+def _describe_mechanism(kind: _FaultInfo) -> str:
+    return f"By {' and '.join(kind.means)}{'' if kind.in_all else ' (not in --faults all)'}"

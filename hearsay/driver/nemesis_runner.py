@@ -1,0 +1,156 @@
+"""Inject and undo faults when the driver asks for it, and report the results to the driver."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from dataclasses import replace
+from typing import Final, TypeAlias, assert_never
+
+from hearsay.base.names import Nanos
+from hearsay.driver.driver import Driver
+from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.controls import Controls
+from hearsay.nemesis.errors import NemesisError, NoTarget
+from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
+from hearsay.nemesis.schedule import Schedule
+from hearsay.system_under_test.processes.errors import LiveError, ProcessControlError, ProcessFailed
+
+TimeoutFactory: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
+
+_NON_FATAL_ERRORS: Final = (NemesisError, LiveError, TimeoutError)
+"""The errors of a step that are only noted in the journal, such as that its node has died."""
+
+
+class NemesisRunner:
+    """Performs the ``Inject``, ``Undo`` and ``HealCluster`` steps of one live or simulated run.
+
+    Args:
+        driver: Receives the result of each step.
+        parts: Those of the system into which the faults are injected.
+        schedule: The faults, by number.
+        rng: Chooses the nodes that a fault hits.
+        now: Returns the time of the run.
+        apply_effects: Performs the effects that the driver returns.
+        timeout: Returns a context manager that raises ``TimeoutError`` if a step takes too long.
+    """
+
+    def __init__(
+        self,
+        *,
+        driver: Driver,
+        parts: Controls,
+        schedule: Schedule,
+        rng: random.Random,
+        now: Callable[[], Nanos],
+        apply_effects: Callable[[tuple[Effect, ...]], None],
+        timeout: TimeoutFactory = nullcontext,
+    ) -> None:
+        self._driver = driver
+        self._parts = parts
+        self._schedule = schedule
+        self._rng = rng
+        self._now = now
+        self._apply_effects = apply_effects
+        self._timeout = timeout
+        self._injected: dict[int, InjectedFault] = {}
+
+    async def execute(self, step: Inject | Undo | HealCluster) -> None:
+        """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
+
+        Raises:
+            ProcessControlError: A node could not be killed or launched.  The run must end, because
+                the system would be blamed for whatever follows.
+        """
+        match step:
+            case Inject(fault=number):
+                await self._inject(number)
+            case Undo(fault=number):
+                await self._undo(number)
+            case HealCluster():
+                with suppress(TimeoutError):
+                    async with self._timeout():
+                        for number in tuple(self._injected):  # One by one, to learn what each did.
+                            await self._undo(number)
+                evidence = await self._heal()
+                effective = [number for number, it in self._injected.items() if it.effect]
+                self._injected.clear()
+                self._apply_effects(self._driver.record_healing(evidence, self._now(), effective))
+            case _:
+                assert_never(step)
+
+    async def _inject(self, number: int) -> None:
+        fault = self._schedule.steps[number].fault
+        active = self._injected.values()
+        trigger_node = self._driver.trigger_node(number)
+        try:
+            async with self._timeout():
+                injected = await inject(fault, self._parts, self._rng, active, trigger_node)
+        except NoTarget as no_target:
+            self._apply_effects(
+                self._driver.record_miss(number, f"left out: {no_target}", self._now())
+            )
+        except ProcessControlError:
+            raise
+        except _NON_FATAL_ERRORS as error:
+            self._apply_effects(
+                self._driver.record_miss(number, f"failed: {_format_error(error)}", self._now())
+            )
+        else:
+            self._injected[number] = injected
+            links = injected.links if isinstance(fault, Partition) else ()
+            cuts = sorted((link.source, link.target) for link in links)
+            began = FaultBegan(
+                time=self._now(),
+                fault=number,
+                kind=injected.kind,
+                nodes=injected.nodes,
+                detail=injected.detail,
+                cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
+                leader=injected.leader,
+            )
+            self._apply_effects(self._driver.record_injection(began))
+
+    async def _undo(self, number: int) -> None:
+        """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
+        if number not in self._injected:
+            return
+        try:
+            async with self._timeout():
+                result = await undo(self._injected[number], self._parts)
+        except ProcessControlError:
+            raise
+        except _NON_FATAL_ERRORS as error:
+            if isinstance(error, ProcessFailed):  # The fault had ended a node that does not return.
+                self._injected[number] = replace(self._injected[number], effect=True)
+            self._apply_effects(
+                self._driver.record_note(
+                    f"undoing fault {number} failed: {_format_error(error)}", self._now()
+                )
+            )
+        else:
+            del self._injected[number]
+            self._apply_effects(
+                self._driver.record_undo(number, result.description, self._now(), result.effect)
+            )
+
+    async def _heal(self) -> str:
+        try:
+            async with self._timeout():
+                return await heal_all(self._parts)
+        except TimeoutError as error:
+            return f"healing failed: {_format_error(error)}"
+        except ExceptionGroup as group:
+            for each in group.exceptions:
+                if isinstance(each, ProcessControlError) or not isinstance(each, _NON_FATAL_ERRORS):
+                    raise each from each.__cause__
+            return f"healing failed: {'; '.join(map(_format_error, group.exceptions))}"
+
+
+def _format_error(error: BaseException) -> str:
+    """Return the message of ``error``; a timeout has none, so fall back on "it took too long"."""
+    return str(error) or "it took too long"

@@ -1,0 +1,87 @@
+"""The kinds of faults that only the built-in cluster has; most of them name its RPCs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from hearsay.base.names import SECOND
+from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
+from hearsay.nemesis.faults.membership import TransferLeadership
+from hearsay.nemesis.faults.network import Isolate, OneWay
+from hearsay.nemesis.faults.process import Kill, Pause
+from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_forms
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
+from hearsay.nemesis.target import All, Follower, Leader
+
+_DROP_HEARTBEATS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
+_DROP_PULLS: Final = RpcFault(
+    RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
+)
+_DROP_TIMEOUT_NOW: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("TimeoutNowRPC",))
+
+GOSSIP_CUT: Final = FaultKind(
+    "heartbeats are lost, but all other messages arrive",
+    fixed_forms(
+        Isolate(Leader(), how=_DROP_HEARTBEATS),
+        OneWay(All(), Leader(), how=_DROP_HEARTBEATS),
+        Isolate(All(), how=_DROP_HEARTBEATS),
+    ),
+)
+PULL_CUT: Final = FaultKind(
+    "pulls are lost, but all other messages arrive",
+    fixed_forms(
+        Isolate(Leader(), how=_DROP_PULLS),
+        OneWay(Follower(), All(), how=_DROP_PULLS),
+        Isolate(Follower(), how=_DROP_PULLS),
+    ),
+)
+TRANSFER_CUT: Final = FaultKind(
+    "leadership is transferred while links that the transfer needs are cut",
+    fixed_forms(
+        *(
+            Simultaneous((cut, TransferLeadership(Follower())))
+            for cut in (
+                Isolate(Leader(), how=_DROP_TIMEOUT_NOW),
+                Isolate(Leader(), how=_DROP_PULLS),  # The successor cannot catch up.
+                OneWay(All(), Leader()),  # The leader does not learn that it has a successor.
+            )
+        )
+    ),
+)
+PAUSE_CUT: Final = FaultKind(
+    "the leader is isolated and paused, so it wakes to calls before it hears of its successor",
+    fixed_forms(Simultaneous((Isolate(Leader()), Pause(Leader())))),
+)
+CLOCK_CUT: Final = FaultKind(
+    "the leader is isolated while its clock is so slow that it outlasts its successor's election",
+    fixed_forms(Simultaneous((ClockRate(Leader(), -500_000), Isolate(Leader())))),
+)
+CLOCK_FAILOVER: Final = FaultKind(
+    "the leader is lost, and all wall clocks jump before another is elected",
+    fixed_forms(
+        *(
+            Simultaneous((loss, ClockSkew(All(), offset_s * SECOND)))
+            for loss, offset_s in (
+                (Isolate(Leader()), -3_600),
+                (Kill(Leader()), -3_600),
+                (Isolate(Leader()), 3_600),
+            )
+        )
+    ),
+)
+"""Only live nodes have wall clocks."""
+
+SIMULATED_FAULTS: Final = replace(
+    STOCK,
+    kinds={
+        **STOCK.kinds,
+        "clock-cut": CLOCK_CUT,
+        "gossip-cut": GOSSIP_CUT,
+        "pause-cut": PAUSE_CUT,
+        "pull-cut": PULL_CUT,
+        "transfer-cut": TRANSFER_CUT,
+    },
+)
+"""All faults that the simulator injects."""

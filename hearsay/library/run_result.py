@@ -1,0 +1,144 @@
+"""A run that is over, with its verdict."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from hearsay.analysis.stored_run import analyze
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.checker.base import Budget
+from hearsay.checker.metrics import LIMIT_EXCEEDED
+from hearsay.checker.outages import Impact
+from hearsay.checker.reasons import reasons_of
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.user_calls import restore_calls
+from hearsay.library.result import Result
+from hearsay.report.text import reason_lines
+from hearsay.report.writing import StoreResult, store_verdict
+from hearsay.runs.options import RunOptions
+from hearsay.runs.project import resolve_in_project
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
+from hearsay.runs.verdict_file import exit_code_of
+from hearsay.runs.workload_file import workload_of
+from hearsay.workloads.base import Workload
+
+if TYPE_CHECKING:
+    from hearsay.live.run import Incomplete
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)
+class RunResult(Result):
+    """The run that `run` returns.  It is a `Result`, and so is true only if the run is valid.
+
+    It has the `history`, the path of the `report`, and the `command` that repeats it.
+
+    Attributes:
+        options: The options with which it was made, such as `options.seed`.
+        directory: Its files (see `path`); `None` if they were not kept.
+        impact: What the faults of a live run did: `impact.failovers`, `impact.restarts` ...
+        incomplete: The `reason` why it ended early, if it did.
+        unsaved: The reason why its verdict could not be stored; else "".
+    """
+
+    options: RunOptions
+    directory: RunDirectory | None = None
+    impact: Impact | None = None
+    incomplete: Incomplete | None = None
+    unsaved: str = ""
+
+    @property
+    def verdict(self) -> Self:
+        """The verdict: the run itself, since it is a `Result`."""
+        return self
+
+    @property
+    def path(self) -> Path | None:
+        """The directory with its journal, its report and the logs of its nodes."""
+        return None if self.directory is None else self.directory.path
+
+    @property
+    def faults(self) -> tuple[str, ...]:
+        """The kinds of the faults that were injected, each once, in alphabetical order."""
+        kinds = {event.kind for event in self.events if isinstance(event, FaultBegan)}
+        return tuple(sorted(kinds))
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The command's exit code; never 0 for a run that is incomplete."""
+        code = exit_code_of(self.overall)
+        return code if self.incomplete is None else worst((code, self.incomplete.code))
+
+    def shrink_lines(self) -> list[str]:
+        """Return a line with the command that shrinks the run, if it is stored and invalid."""
+        # That a part of the run exceeds a limit on the whole would explain nothing.
+        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.path is None:
+            return []
+        store = self.path.parents[1]
+        name = str(self.path.relative_to(store))
+        argv = ["hearsay", "shrink", name, "--store", str(store)]
+        return [f"shrink  {shlex.join(argv)}"]
+
+    def _lines(self) -> Iterator[str]:
+        yield from Result._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
+        if not self.anomalies:  # A client's exceptions show only here.
+            yield from reason_lines(reasons_of(self.history))
+        if self.incomplete is not None:
+            yield f"The run is incomplete: {self.incomplete.reason}."
+        if self.path is not None:
+            yield f"run     {self.path}"
+        yield from self.shrink_lines()
+        yield f"repeat  {self.command}"
+
+    def _render_report(self) -> str:
+        if self.report is not None and self.report.is_file():
+            return self.report.read_text(encoding="utf-8")
+        return Result._render_report(self)  # noqa: SLF001  The same.
+
+
+def analyze_run(
+    store: RunStore,
+    run: RunDirectory,
+    budget: Budget,
+    *,
+    save: bool = True,
+    objects: UserObjects = NO_OBJECTS,
+) -> RunResult:
+    """Check a stored run from its files; if ``save``, store its verdict and write its report.
+
+    Raises:
+        BadInput, HistoryError: See ``analyze``.
+    """
+    analysis = analyze(run, budget, objects=objects)
+    stored = store_verdict(store, run, analysis) if save else StoreResult(analysis=analysis)
+    return RunResult(
+        verdicts=stored.analysis.verdicts,
+        history=restore_calls(analysis.history, analysis.workload),
+        metrics=analysis.metrics,
+        events=analysis.events,
+        warnings=analysis.warnings,
+        command=analysis.record.command,
+        report=run.report if save and not stored.report_error else None,
+        no_report=stored.report_error,
+        options=analysis.record.options,
+        directory=run,
+        impact=analysis.impact,
+        unsaved=stored.save_error,
+        _checkers=analysis.checkers,
+    )
+
+
+def node_verdicts_of(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
+    """Return the verdicts on a stored run that do not depend on its workload's checkers."""
+    return analyze(run, budget, with_workload=False).verdicts
+
+
+def user_workload_of(run: RunDirectory) -> Workload | None:
+    """Return the workload of a run if it is a user's, which the journal alone cannot load."""
+    options = resolve_in_project(run).read_record().options
+    return workload_of(options) if options.workload_place else None

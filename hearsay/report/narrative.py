@@ -1,0 +1,186 @@
+"""Pick from a run's log what leads up to a violation, for ``hearsay log`` and for the report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
+from typing import Final
+
+from hearsay.analysis.diagnosis import lost_addition
+from hearsay.base.names import MS
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.call import Failed
+from hearsay.histories.cluster import trace
+from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.histories.cluster.messages import is_client, read_messages
+from hearsay.histories.formatting import format_count, format_seconds, list_names
+from hearsay.histories.history import History
+from hearsay.histories.journal import read_observations
+from hearsay.histories.notation import describe_key
+from hearsay.histories.op import FOREVER, Op
+from hearsay.report.data import AnomalySpan, Narrative, failing_keys, keys_in, span_of
+from hearsay.report.log import journal_lines, message_line, process_lines, trace_lines
+from hearsay.report.node_logs import LogLine, NodeLogs
+from hearsay.report.wording import (
+    describe_answer,
+    describe_call,
+    relevant_elements,
+    value_formatter,
+)
+from hearsay.runs.store import RunDirectory
+
+MARGIN_NS: Final = 100 * MS
+
+_STATE_CHANGES: Final = (
+    trace.Booted,
+    trace.Stopped,
+    trace.RoleChanged,
+    trace.Truncated,
+    trace.SnapshotInstalled,
+    trace.MembershipChanged,
+)
+"""The events of a trace that are rare, and that change what a node is."""
+
+_CONTEXT_LINES: Final = 3
+_LINES_MAX: Final = 120
+
+
+def narrative_of(
+    anomaly: Anomaly,
+    run: RunDirectory,
+    history: History,
+    events: Sequence[Event],
+    traces: Mapping[str, Sequence[trace.NodeEvent]],
+    *,
+    margin_ns: int = MARGIN_NS,
+) -> Narrative | None:
+    """Return what happened from the beginning of a proof to its end; ``None`` if it has no time.
+
+    These are the operations on the failing keys that may have taken effect, the faults, the nodes'
+    restarts, changes of role and log lines, and the messages that were lost or name a lost element.
+    """
+    if (span := span_of(anomaly, history)) is None:
+        return None
+    begin_ns, end_ns = span.began_ns - margin_ns, span.ended_ns + margin_ns
+    keys = failing_keys(anomaly, history)
+    observations = read_observations(run.observations)
+    logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
+    # A fault that began earlier may still be at work.
+    active = {fault.began for fault in history.faults if fault.began < begin_ns <= fault.ended}
+    journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
+    others = (
+        *(replace(it, is_proof=it.at == anomaly.at and it.who in anomaly.nodes) for it in journal),
+        *process_lines(observations),
+        *(line for node in traces for line in _node_lines(node, traces[node], anomaly, span)),
+        *logs.lines(begin_ns, end_ns),
+        *_message_lines(run, anomaly, history, begin_ns, end_ns),
+    )
+    lines = [
+        *_op_lines(anomaly, history, span, keys),
+        *(
+            it
+            for it in others
+            if begin_ns <= it.at <= end_ns or (it.source == "faults" and it.at in active)
+        ),
+    ]
+    on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
+    when = f"from {format_seconds(span.began_ns)} to" if span.began_ns < span.ended_ns else "around"
+    return Narrative(
+        f"What happened{on} {when} {format_seconds(span.ended_ns)}",
+        tuple(sorted(lines, key=attrgetter("at"))),
+    )
+
+
+def abridged(narrative: Narrative) -> Narrative:
+    """Return ``narrative`` with long stretches of similar lines cut down to their two ends."""
+    lines = list(
+        _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else it.source))
+    )
+    if len(lines) > _LINES_MAX:
+        lines = list(
+            _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else "any"))
+        )
+    return replace(narrative, lines=tuple(lines))
+
+
+def _is_essential(line: LogLine) -> bool:
+    return line.is_proof or line.source in ("faults", "run")
+
+
+def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:
+    for kind, group in groups:
+        lines = list(group)
+        if kind and len(middle := lines[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
+            text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
+            lines[_CONTEXT_LINES:-_CONTEXT_LINES] = [
+                LogLine(at=middle[0].at, source="", who="", text=text)
+            ]
+        yield from lines
+
+
+def _is_phase_note(event: Event) -> bool:
+    return isinstance(event, Note) and event.fault is None and not event.stalled_ns
+
+
+def _op_lines(
+    anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
+) -> Iterator[LogLine]:
+    """Yield a line for each operation, at the time of its answer if it has one."""
+    proof = frozenset(anomaly.evidence)
+    elements = relevant_elements(anomaly, history)
+    if keys:
+        for op in history.ops:
+            at = op.invoked if op.completed == FOREVER else op.completed
+            is_near = op.invoked <= span.ended_ns and at >= span.began_ns
+            if op.index in proof or (is_near and _may_touch(op, keys)):
+                answer = describe_answer(op.call, op.outcome, value_formatter(op, elements))
+                description = (
+                    f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
+                )
+                called = f"called at {format_seconds(op.invoked)}"
+                if op.completed == FOREVER:
+                    called = "called now; it may take effect at any later time"
+                yield LogLine(
+                    at=at,
+                    source="operations",
+                    who=f"p{op.process}",
+                    text=f"op {op.index}{op.node and f' at {op.node}'}: {description} ({called})",
+                    op=op.index,
+                    is_proof=op.index in proof,
+                )
+
+
+def _may_touch(op: Op, keys: Sequence[str]) -> bool:
+    return not isinstance(op.outcome, Failed) and any(key in keys for key in keys_in(op.call))
+
+
+def _node_lines(
+    node: str, events: Sequence[trace.NodeEvent], anomaly: Anomaly, span: AnomalySpan
+) -> Iterator[LogLine]:
+    """Yield a node's rare events; if its own events are the proof, also those just before them."""
+    shown = {index for index, event in enumerate(events) if isinstance(event, _STATE_CHANGES)}
+    times_ns: set[int] = set()
+    if node in anomaly.nodes and not anomaly.evidence:
+        times_ns = {span.began_ns, span.at_ns, span.ended_ns}
+    for index, event in enumerate(events):
+        if event.at in times_ns:
+            shown.update(range(max(0, index - _CONTEXT_LINES), index + 1))
+    for line in trace_lines(node, [events[index] for index in sorted(shown)]):
+        yield replace(line, is_proof=line.at in times_ns)
+
+
+def _message_lines(
+    run: RunDirectory, anomaly: Anomaly, history: History, begin_ns: int, end_ns: int
+) -> Iterator[LogLine]:
+    lost = lost_addition(history, anomaly)
+    if run.messages.exists():
+        for message in read_messages(run.messages):
+            involves_client = is_client(message.source) or is_client(message.target)
+            if involves_client or not begin_ns <= message.departed <= end_ns:
+                continue
+            if lost and message.mentions(lost.element):
+                yield replace(message_line(message), is_proof=message.target == lost.read.node)
+            elif not lost and message.arrived is None:
+                yield message_line(message)

@@ -1,0 +1,199 @@
+"""Turn the entries of another tool's history into operations."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple, TypeAlias
+
+from hearsay.base.names import Nanos
+from hearsay.histories.call import Indeterminate
+from hearsay.histories.formats.codec import (
+    AmbiguousCodec,
+    Codec,
+    CodecError,
+    LeftOut,
+    unknown_field,
+)
+from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.nemesis_entries import faults_of
+from hearsay.histories.formats.times import Times, times_of
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op, ProcessId
+
+ORPHAN_COMPLETIONS: Final = "completions without an invocation"
+NO_ORDER_NOTE: Final = (
+    "The file does not say when calls began and ended, so all of them count as concurrent."
+)
+
+
+class Alternative(NamedTuple):
+    """Another sensible way to read the same file, with what it leaves out."""
+
+    history: History
+    left_out: tuple[tuple[str, int], ...]
+
+
+class Assembled(NamedTuple):
+    """Another tool's history, converted to operations.  For the fields see ``read.Reading``."""
+
+    history: History
+    left_out: tuple[tuple[str, int], ...]
+    notes: tuple[str, ...]
+    timed: bool
+    time_unit: str | None
+    alternatives: tuple[Alternative, ...]
+
+
+def assemble(
+    entries: Sequence[HistoryEntry],
+    codec: Codec,
+    *,
+    nemesis: Sequence[HistoryEntry] = (),
+    unparsed: Counter[str] | None = None,
+    nil_is_absent: bool = False,
+    in_order: bool = True,
+    time_unit: str | None = None,
+) -> Assembled:
+    """Pair invocations with completions, and return the resulting history.
+
+    If a process calls again after an indeterminate outcome, the old call gets a new process (see
+    ``Op.left_by``). So does each operation after the first, if a call stands for several (such as
+    the ``:drain`` of a queue).
+
+    Args:
+        entries: In the order of the file, without those of the nemesis.
+        codec: Says what the entries mean.
+        nemesis: The entries of the nemesis, which become faults.
+        unparsed: Counts what the file's parser has left out, by reason.
+        nil_is_absent: See ``Codec.adapt_to``.
+        in_order: True if the entries are roughly in the order in which they happened.
+        time_unit: The unit of the entries' times; see ``times_of``.
+
+    Raises:
+        CodecError: The entries of a process are out of order, or an entry does not fit the codec.
+    """
+    has_invocations = not entries or any(entry.type == "invoke" for entry in entries)
+    times = times_of(entries, in_order=in_order and has_invocations, unit=time_unit)
+    adapted = codec.adapt_to(entries, nil_is_absent=nil_is_absent)
+    known_fields = adapted.vocabulary.fields
+    left_out = Counter(unparsed)
+    left_out += count_unknown_fields(
+        n for entry in entries for n in entry.unused if n not in known_fields
+    )
+    notes = times.notes
+    if has_invocations:
+        spans = _pair_entries(entries, times.nanos, left_out)
+    else:
+        spans = _lone_completions(entries, times)
+        notes = notes if times.measured else (NO_ORDER_NOTE,)
+    spans.sort()
+    next_process = max((entry.process for entry in entries), default=0) + 1
+    faults = faults_of(nemesis, entries, times)
+    variants: list[Alternative] = []
+    for each in (adapted, *(adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ())):
+        unused = left_out.copy()
+        ops = tuple(_operations(spans, each, next_process, unused))
+        variants.append(Alternative(History(ops, faults), tuple(unused.items())))
+    return Assembled(*variants[0], notes, times.measured, times.unit, tuple(variants[1:]))
+
+
+def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
+    """Count the fields that no reader understood, by name; the rarest are counted together."""
+    names = Counter(unused)
+    counts = Counter({unknown_field(name).reason: n for name, n in names.most_common(_NAMED_MAX)})
+    return counts + Counter({"values of other unknown fields": names.total() - counts.total()})
+
+
+_NAMED_MAX: Final = 8
+
+_Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
+"""A call: (start time, position in the file, end time, invocation, completion or ``None``)."""
+
+
+def _pair_entries(
+    entries: Sequence[HistoryEntry], times: Sequence[int], left_out: Counter[str]
+) -> list[_Span]:
+    """Pair completions with invocations."""
+    pending: dict[int, int] = {}
+    spans: list[_Span] = []
+    for position, entry in enumerate(entries):
+        process = entry.process
+        if entry.type == "invoke":
+            if process in pending:
+                raise CodecError(
+                    f"process {process} calls again before its last call has ended",
+                    entry,
+                    "process",
+                )
+            pending[process] = position
+        elif process not in pending:
+            left_out[ORPHAN_COMPLETIONS] += 1
+        else:
+            start = pending.pop(process)
+            invocation = entries[start]
+            if invocation.f != entry.f and entry.f:
+                raise CodecError(
+                    f"is {entry.f!r}, but the call that it completes is {invocation.f!r}",
+                    entry,
+                    "f",
+                )
+            spans.append((times[start], start, times[position], invocation, entry))
+    spans += [
+        (times[position], position, FOREVER, entries[position], None)
+        for position in pending.values()
+    ]
+    return spans
+
+
+def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Span]:
+    """Return one call for each completion, for a file that records no invocations.
+
+    Each call is taken to begin when the previous one of its process ended.  If the file has no
+    times, all calls happen at the same instant, so that only the order within each process is
+    known.
+    """
+    last_completed: dict[int, int] = {}
+    spans: list[_Span] = []
+    for position, entry in enumerate(entries):
+        ended = times.nanos[position] if times.measured else 0
+        spans.append((last_completed.get(entry.process, 0), position, ended, entry, entry))
+        last_completed[entry.process] = ended
+    return spans
+
+
+def _operations(
+    spans: Sequence[_Span], codec: Codec, next_process: int, left_out: Counter[str]
+) -> Iterator[Op]:
+    """Yield the operations for the calls in ``spans``.
+
+    ``next_process`` is the first unused process.
+    """
+    last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
+    index = 0
+    for began, position, ended, invocation, completion in spans:
+        for part, decoded in enumerate(codec.read(invocation, completion)):
+            if isinstance(decoded, LeftOut):
+                left_out[decoded.reason] += 1
+                continue
+            call, outcome = decoded
+            process, left_by = invocation.process, None
+            is_open = isinstance(outcome, Indeterminate)
+            if part or (is_open and position != last_calls[process]):
+                process, left_by, next_process = (
+                    next_process,
+                    ProcessId(process) if is_open else None,
+                    next_process + 1,
+                )
+            yield Op(
+                index=index,
+                process=ProcessId(process),
+                call=call,
+                outcome=outcome,
+                invoked=Nanos(began),
+                completed=FOREVER if is_open else Nanos(ended),
+                node=(completion is not None and completion.node) or invocation.node,
+                final=invocation.final or (completion is not None and completion.final),
+                left_by=left_by,
+            )
+            index += 1

@@ -1,0 +1,203 @@
+"""Read the text of a history file piece by piece, whether it is compressed or not."""
+
+from __future__ import annotations
+
+import codecs
+import gzip
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Final, NamedTuple, TypeAlias, cast
+
+from hearsay.histories.errors import MalformedHistory, UnreadableHistory
+
+BLOCK_BYTES: Final = 2**20
+"""The number of bytes that are read at a time."""
+
+VALUE_CHARS_MAX: Final = 2**24
+"""The most characters that a line or an entry may have, so that no file can fill the memory."""
+
+_GZIP_MAGIC: Final = b"\x1f\x8b"
+
+_RATIO_EXEMPT_BYTES: Final = 2**28
+_GZIP_RATIO_MAX: Final = 200
+"""A file is refused if it unpacks to more than this many times its size.
+
+Files that unpack to at most ``_RATIO_EXEMPT_BYTES`` bytes are exempt.
+"""
+
+_JOURNAL: Final = "journal.jsonl"
+_ETCD_REPORT_GLOB: Final = "client-*/operations.json"
+JEPSEN_STORE_FILES: Final = ("history.edn", "history.edn.gz", "history.txt", "jepsen.log", "latest")
+"""The file names to try, in order, in a Jepsen store; "latest" links to a run directory."""
+
+Progress: TypeAlias = Callable[[int], None]
+"""A callback that receives the number of bytes read since its last call."""
+
+
+class Location(NamedTuple):
+    """A line and a column in a file, both counted from 1."""
+
+    line: int
+    column: int
+
+    def after(self, text: str, end: int | None = None) -> Location:
+        """Return the line and column right after ``text[:end]``, if ``text`` starts here."""
+        end = len(text) if end is None else end
+        lines = text.count("\n", 0, end)
+        if not lines:
+            return Location(self.line, self.column + end)
+        return Location(self.line + lines, end - text.rfind("\n", 0, end))
+
+
+FILE_START: Final = Location(1, 1)
+
+
+def find_history_file(path: Path) -> Path:
+    """Return the history file in a directory, such as the results directory of a Jepsen test.
+
+    Return any other path as it is, and also a report of etcd, which has a file for each client.
+
+    Raises:
+        UnreadableHistory: The directory holds no history.
+    """
+    if not path.is_dir() or any(path.glob(_ETCD_REPORT_GLOB)):
+        return path
+    for name in (_JOURNAL, *JEPSEN_STORE_FILES):
+        if (path / name).exists():
+            return find_history_file(path / name)
+    names = ", ".join(JEPSEN_STORE_FILES[:-1])
+    problem = (
+        f"the directory has no {_JOURNAL} and no Jepsen history ({names}), nor {_ETCD_REPORT_GLOB}"
+    )
+    raise UnreadableHistory(str(path), problem)
+
+
+def sources_of(path: Path) -> list[TextFile]:
+    """Return the files of the history at ``path``: nearly always one.
+
+    See ``find_history_file``.
+    """
+    found = find_history_file(path)
+    return [
+        TextFile(file)
+        for file in (sorted(found.glob(_ETCD_REPORT_GLOB)) if found.is_dir() else [found])
+    ]
+
+
+@dataclass(frozen=True, slots=True)
+class TextFile:
+    """A file of text in UTF-8, perhaps compressed with gzip."""
+
+    path: Path
+
+    def size_bytes(self) -> int:
+        """Return the size of the stored file in bytes.  Raises UnreadableHistory."""
+        try:
+            return self.path.stat().st_size
+        except OSError as error:
+            raise self._unreadable(error) from error
+
+    def is_gzipped(self) -> bool:
+        """Return whether the file is compressed.  Raises UnreadableHistory."""
+        try:
+            with self.path.open("rb") as raw:
+                return raw.read(len(_GZIP_MAGIC)) == _GZIP_MAGIC
+        except OSError as error:
+            raise self._unreadable(error) from error
+
+    def head(self, size_bytes: int) -> str:
+        """Return the first ``size_bytes`` bytes as text, replacing any that are not valid UTF-8.
+
+        Raises:
+            UnreadableHistory: The file cannot be opened or read.
+        """
+        try:
+            with self._open() as (_, stream):
+                return stream.read(size_bytes).decode("utf-8", "replace").removeprefix("\ufeff")
+        except OSError as error:
+            raise self._unreadable(error) from error
+        except (EOFError, zlib.error):
+            return ""
+
+    def blocks(self, progress: Progress = lambda _: None) -> Iterator[str]:
+        """Yield the whole text, about a megabyte at a time.
+
+        Raises:
+            UnreadableHistory: The file cannot be opened or read.
+            MalformedHistory: The file is not text, or unpacks to an implausibly large size.
+        """
+        decoder = codecs.getincrementaldecoder("utf-8-sig")()
+        location, read_bytes, unpacked = FILE_START, 0, 0
+        try:
+            with self._open() as (raw, stream):
+                while True:
+                    block = stream.read(BLOCK_BYTES)
+                    piece = self._decode(decoder, block, location)
+                    unpacked = unpacked + len(block)
+                    before = read_bytes
+                    read_bytes = raw.tell()
+                    progress(read_bytes - before)
+                    if unpacked > max(_RATIO_EXEMPT_BYTES, _GZIP_RATIO_MAX * read_bytes):
+                        raise self.error_at(
+                            f"the file unpacks to over {_GZIP_RATIO_MAX} times its size,"
+                            " which is implausible for a history"
+                        )
+                    if (nul := piece.find("\0")) >= 0:
+                        raise self.error_at(
+                            "contains a zero byte: is the file damaged?", location.after(piece, nul)
+                        )
+                    yield piece
+                    if not block:
+                        return
+                    location = location.after(piece)
+        except OSError as error:
+            raise self._unreadable(error) from error
+        except (EOFError, zlib.error) as error:
+            raise self.error_at(f"the gzip file is damaged: {error}", location) from error
+
+    def lines(self, progress: Progress = lambda _: None) -> Iterator[str]:
+        """Yield the text line by line.  Raises the same errors as ``blocks``."""
+        rest, number = "", 1
+        for piece in self.blocks(progress):
+            *lines, rest = (rest + piece).split("\n")
+            yield from lines
+            number += len(lines)
+            if len(rest) > VALUE_CHARS_MAX:
+                raise self.error_at(
+                    f"the line is longer than {VALUE_CHARS_MAX:,} characters", Location(number, 1)
+                )
+        if rest:
+            yield rest
+
+    def error_at(
+        self, problem: str, location: Location | None = None, field: str | None = None
+    ) -> MalformedHistory:
+        """Return the error to raise for ``problem``; it names this file and ``location``."""
+        line, column = (None, None) if location is None else location
+        return MalformedHistory(problem, file=str(self.path), line=line, column=column, field=field)
+
+    @contextmanager
+    def _open(self) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+        """Open the file.  Yield the raw stream (to measure progress) and the unpacked stream."""
+        is_gzipped = self.is_gzipped()
+        with self.path.open("rb") as raw:
+            if not is_gzipped:
+                yield raw, raw
+                return
+            with gzip.GzipFile(fileobj=raw) as unpacked:
+                yield raw, cast("IO[bytes]", unpacked)
+
+    def _decode(self, decoder: codecs.IncrementalDecoder, block: bytes, location: Location) -> str:
+        try:
+            return decoder.decode(block, final=not block)
+        except UnicodeDecodeError as error:
+            raise self.error_at(
+                f"not UTF-8: {error.reason}, byte 0x{error.object[error.start]:02x}",
+                location.after(error.object[: error.start].decode()),
+            ) from error
+
+    def _unreadable(self, error: OSError) -> UnreadableHistory:
+        return UnreadableHistory(str(self.path), error.strerror or str(error))

@@ -1,0 +1,338 @@
+"""Give a history its initial state.
+
+A history may begin on a database that already holds data: after an earlier run, or with registers
+that start at 0.  Reads of that data are not a violation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import chain
+from typing import Final
+
+from hearsay.histories.call import (
+    UNREPORTED,
+    Acquire,
+    Add,
+    Append,
+    Call,
+    CompareAndSet,
+    Dequeue,
+    Enqueue,
+    Failed,
+    GenerateId,
+    Increment,
+    MicroOp,
+    Ok,
+    Poll,
+    Put,
+    Read,
+    Release,
+    Scalar,
+    Send,
+    Transfer,
+    Txn,
+    Value,
+    Write,
+    answered_steps,
+    observes,
+)
+from hearsay.histories.history import History, InitialState
+from hearsay.histories.notation import describe_key, describe_value
+from hearsay.histories.op import Op
+from hearsay.histories.values import strict_equal, value_key
+
+VERSIONS_MAX: Final = 100_000
+"""The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
+
+
+def with_initial_state(
+    history: History, contents: Mapping[str, Value] | Value, functions: Iterable[str]
+) -> History:
+    """Return the history with these contents as its initial state (``History.initial``).
+
+    Args:
+        history: The history of a whole run.
+        contents: A mapping from keys to initial values, or a single value to use for all keys.
+        functions: The names of the calls and transaction steps that the workload uses ("write",
+            "append" ...). They tell which kind of object holds the contents.
+
+    Raises:
+        ValueError: An initial value does not suit its object, such as a list for a register.
+    """
+    known = frozenset(functions)
+    stores: dict[str, dict[str, Value]] = {}
+    for op in history.ops:
+        # Counters and logs are objects of their own, even if a transaction reads them.
+        is_store = isinstance(op.call, Txn | Transfer) and known.isdisjoint({"increment", "send"})
+        for key in keys_of(op.call):
+            value = contents.get(key) if isinstance(contents, Mapping) else contents
+            if value is not None:
+                stores.setdefault(op.call.key if is_store else "", {})[key] = value
+    calls = (each for store, held in stores.items() for each in _setup_calls(store, held, known))
+    merged = {key: value for held in stores.values() for key, value in held.items()}
+    return replace(history, initial=InitialState(merged, tuple(calls)))
+
+
+def _setup_calls(
+    store: str, contents: Mapping[str, Value], functions: frozenset[str]
+) -> Iterator[tuple[Call, Ok]]:
+    """Yield the calls that create the initial contents, each with its answer.
+
+    ``store`` is the key of the transaction, if it takes one to create them.
+    """
+    if "transfer" in functions:
+        # No call pays money into a bank, so a read of all accounts states the balances.
+        yield Txn(store, tuple(map(Read, contents))), Ok(*contents.values())
+        return
+    steps: list[Write | Append | Send] = []
+    for key, value in contents.items():
+        elements = value if isinstance(value, tuple) else (value,)
+        if "increment" in functions:
+            if not isinstance(value, int) or isinstance(value, bool):
+                raise ValueError(
+                    f"counter {describe_key(key)} must be an integer, not {describe_value(value)}"
+                )
+            yield Increment(key, value), Ok()
+        elif "put" in functions:
+            held, version = _split_version(key, value)
+            yield from ((Put(key, held, at), Ok(True)) for at in range(version))
+        elif "send" in functions:
+            steps += [Send(key, element) for element in elements]
+        elif "txn" in functions:
+            is_list = "write" not in functions or ("append" in functions and value is elements)
+            appends = (Append(key, element) for element in elements)
+            steps += appends if is_list else [Write(key, _require_scalar(key, value))]
+        elif "write" in functions:
+            if "append" in functions and not isinstance(value, str):
+                raise ValueError(f"{describe_key(key)} must be a text, not {describe_value(value)}")
+            yield Write(key, _require_scalar(key, value)), Ok()
+        elif "acquire" in functions:
+            yield Acquire(key, _require_scalar(key, value)), Ok()
+        elif "generate-id" in functions:
+            yield from ((GenerateId(key), Ok(element)) for element in elements)
+        else:
+            make = next(make for f, make in _INSERT_CALLS.items() if f in functions)
+            yield from ((make(key, element), Ok()) for element in elements)
+    if steps:
+        # The offsets of the initial messages are unknown: each send answers None.
+        yield (
+            Txn(store, tuple(steps)),
+            Ok(*((None,) * sum(isinstance(step, Send) for step in steps))),
+        )
+
+
+_INSERT_CALLS: Final[Mapping[str, Callable[[str, Scalar], Call]]] = {
+    "append": Append,
+    "add": Add,
+    "enqueue": Enqueue,
+}
+
+
+def _require_scalar(key: str, value: Value) -> Scalar:
+    if not isinstance(value, tuple):
+        return value
+    raise ValueError(f"{describe_key(key)} can hold only one value, not {describe_value(value)}")
+
+
+def _split_version(key: str, value: Value) -> tuple[Scalar, int]:
+    """Return a key's initial value as (value, version); the version is 1 if none is given."""
+    match value:
+        case (held, int() as version) if 0 < version <= VERSIONS_MAX:
+            return held, version
+        case tuple():
+            raise ValueError(
+                f"{describe_key(key)} needs [value, version] with a version from 1 to "
+                f"{VERSIONS_MAX:,}, not {describe_value(value)}"
+            )
+        case _:
+            return value, 1
+
+
+def keys_of(call: Call) -> Sequence[str]:
+    """Return the keys of the objects that a call involves: its own, or those of its steps."""
+    match call:
+        case Txn(micro=micro):
+            return [step.key for step in micro]
+        case Transfer(source=source, target=target):
+            return source, target
+        case _:
+            return (call.key,)
+
+
+def infer_initial_values(history: History, *, before_writes: bool = False) -> dict[str, Value]:
+    """Return the value that each object must have had before the history began.
+
+    A value counts as initial if it was read before any operation had written it. Keys that began
+    empty, or about which no answer reveals anything, are left out. Cost: O(n log n).
+
+    Args:
+        history: Any history.
+        before_writes: If true, use only answers from before the first call that changes the object.
+    """
+    inference = _InitialValueInference(before_writes)
+    events = chain(
+        ((op.invoked, 0, op) for op in history.ops if not isinstance(op.outcome, Failed)),
+        ((op.completed, 1, op) for op in history.ops if isinstance(op.outcome, Ok)),
+    )
+    for _, is_completion, op in sorted(events, key=lambda event: event[:2]):
+        for call, answer in external_steps(op):
+            if is_completion:
+                inference.record_answer(op.index, call, answer)
+            elif not _did_not_swap(op):
+                inference.record_call(op.index, call)
+    return {key: value for key, value in inference.contents.items() if value not in (None, ())}
+
+
+def _did_not_swap(op: Op) -> bool:
+    match op.call, op.outcome:
+        case CompareAndSet(expected=expected), Ok(values=(held,)):
+            return not strict_equal(held, expected)
+        case _:
+            return False
+
+
+def observes_only_initial_state(history: History) -> bool:
+    """Return whether the history has observations, but they only reveal initial values.
+
+    Suppose that each key is read just once, before any write. ``infer_initial_values`` takes each
+    answer as that key's initial value, so no answer can be wrong, and a check would prove nothing.
+    """
+    contents = infer_initial_values(history)
+    answered = [op for op in history.ops if observes(op.call, op.outcome)]
+    for op in sorted(answered, key=lambda op: op.completed):
+        first = contents.keys() & set(keys_of(op.call))
+        if not first:
+            return False
+        contents = {key: value for key, value in contents.items() if key not in first}
+    return bool(answered)
+
+
+def external_steps(op: Op) -> Iterator[tuple[Call | MicroOp, Value]]:
+    """Yield (step, answer or ``None``) for each step of a transaction, or for a plain call.
+
+    Reads of keys that the same transaction has overwritten are left out.
+    """
+    if not isinstance(op.call, Txn):
+        yield op.call, next(iter(op.outcome.values if isinstance(op.outcome, Ok) else ()), None)
+        return
+    overwritten: set[str] = set()
+    for step, answer in answered_steps(op.call, op.outcome):
+        if not isinstance(step, Read) or step.key not in overwritten:
+            yield step, answer
+        if isinstance(step, Write):
+            overwritten.add(step.key)
+
+
+@dataclass(slots=True)
+class _CounterSums:
+    """Two sums of a counter's increments: those invoked so far, and those completed so far."""
+
+    invoked: int = 0
+    completed: int = 0
+
+
+@dataclass(slots=True)
+class _InitialValueInference:
+    """Infers the initial value of each key from calls and answers, given to it in time order.
+
+    Attributes:
+        before_writes: A setting: if true, ignore a key's answers once a call has tried to change
+            it.
+        contents: The result: each key's initial value, or ``None`` if the answers do not show it.
+        written: The values that calls have written to each key so far; for an append, the piece
+            added.
+        appended_keys: The keys that received an append.
+        versioned: The keys for which a read returns a value with its version.
+        sums: The increments of each counter.
+        sum_at_invocation: The increments that a read of a counter must include, because they had
+            completed when it began. Maps (index of the read, key) to their sum.
+    """
+
+    before_writes: bool
+    contents: dict[str, Value] = field(default_factory=dict)
+    written: dict[str, set[Hashable]] = field(default_factory=dict)
+    appended_keys: set[str] = field(default_factory=set)
+    versioned: set[str] = field(default_factory=set)
+    sums: dict[str, _CounterSums] = field(default_factory=dict)
+    sum_at_invocation: dict[tuple[int, str], int] = field(default_factory=dict)
+
+    def record_call(self, op: int, call: Call | MicroOp) -> None:
+        """Record an invocation, so that a value it writes is not mistaken for an initial value."""
+        match call:
+            case Write(value=value) | CompareAndSet(replacement=value):
+                self._record_write(call.key, value)
+            case Put(key=key, value=value):
+                self._record_write(key, value)
+                self.versioned.add(key)
+            case Append() | Add() | Enqueue() | Send():
+                self._record_write(call.key, call.element)
+                if isinstance(call, Append):
+                    self.appended_keys.add(call.key)
+            case Acquire(owner=owner):
+                self._record_write(call.key, owner)
+            case Increment(key=key, by=by):
+                self.sums.setdefault(key, _CounterSums()).invoked += by
+            case Read(key=key):
+                self.sum_at_invocation[op, key] = self.sums.get(key, _CounterSums()).completed
+            case _:
+                pass
+
+    def record_answer(self, op: int, call: Call | MicroOp, answer: Value) -> None:
+        """Record what an answer reveals about the initial value of its object.
+
+        For example, a read of a value that no call has written yet reveals that value. Usually only
+        the first such answer counts; for queues and logs, each answer may reveal another element.
+        """
+        key = call.key
+        if self.before_writes and (key in self.written or key in self.sums):
+            self.contents.setdefault(key, None)
+            return
+        match call:
+            case Increment(by=by):
+                self.sums[key].completed += by
+            case Dequeue() if answer is not None and value_key(answer) not in self._written_to(key):
+                held = self.contents.get(key) or ()
+                assert isinstance(held, tuple), "the contents of a queue must be a tuple"
+                self.contents[key] = (*held, answer)  # type: ignore[arg-type]  # A single value.
+            case Poll() if isinstance(answer, tuple):
+                held = self.contents.get(key) or ()
+                new = self._unwritten_part(key, answer[1::2])
+                assert isinstance(held, tuple), "the contents of a log must be a tuple"
+                assert isinstance(new, tuple), "the new elements of a poll must be a tuple"
+                self.contents[key] = (*held, *new)
+                for element in new:  # Later polls see the same element.
+                    self._record_write(key, element)
+            case Release(owner=owner) if value_key(owner) not in self._written_to(key):
+                self.contents.setdefault(key, owner)
+            case Read() if key in self.sums:
+                completed_sum = self.sum_at_invocation[op, key]
+                if type(answer) is int and self.sums[key].invoked == completed_sum:
+                    self.contents.setdefault(key, answer - completed_sum)
+            case Read() | CompareAndSet() if answer not in (None, UNREPORTED):
+                self.contents.setdefault(key, self._unwritten_part(key, answer))
+            case _:
+                pass
+
+    def _record_write(self, key: str, value: Scalar) -> None:
+        self.written.setdefault(key, set()).add(value_key(value))
+
+    def _written_to(self, key: str) -> set[Hashable]:
+        return self.written.get(key, set())
+
+    def _unwritten_part(self, key: str, answer: Value) -> Value:
+        """Return what ``key`` held initially: the part of ``answer`` that no call wrote.
+
+        Return ``None`` if the answer does not reveal the initial value.
+        """
+        written = self._written_to(key)
+        if isinstance(answer, tuple):
+            if key in self.versioned:
+                return None if answer and value_key(answer[0]) in written else answer
+            return tuple(element for element in answer if value_key(element) not in written)
+        return (
+            None
+            if value_key(answer) in written or (written and key in self.appended_keys)
+            else answer
+        )

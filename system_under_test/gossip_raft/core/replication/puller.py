@@ -1,0 +1,420 @@
+"""Pull and serve log entries, and report log positions to the leader (PROTOCOL D2 to D5)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from hearsay.base.names import Nanos, NodeId
+from hearsay.histories.cluster.trace import UNSTAMPED, PullFailed, SourceChosen
+from hearsay.system_under_test.gossip_raft.core.config import ReplicationShape
+from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
+from hearsay.system_under_test.gossip_raft.core.gossip.rtt import RttEstimator
+from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
+from hearsay.system_under_test.gossip_raft.core.log.log import common_point
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    GossipRecord,
+    Message,
+    PulledEntries,
+    PullEntries,
+    PullMismatch,
+    PullSnapshot,
+    PullTooOld,
+    SnapshotChunk,
+    UpdatePosition,
+)
+from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import (
+    SnapshotReceiver,
+)
+from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
+    SyncTree,
+    choose_within_limits,
+)
+from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
+from hearsay.system_under_test.gossip_raft.core.types import (
+    NEVER,
+    Position,
+    RequestId,
+    Snapshot,
+)
+
+
+class Pull(NamedTuple):
+    """A pull under way, which is given up at ``deadline``.
+
+    ``retry_timeout`` is the time to wait for an answer before retrying. It is set only if the
+    source is known to have new entries, and so should answer immediately; otherwise it is ``None``.
+    """
+
+    source: NodeId
+    request: RequestId
+    sent_at: Nanos
+    deadline: Nanos
+    retry_timeout: Nanos | None
+    retry_at: Nanos
+    """The time at which to repeat or give up the pull, unless its answer comes first."""
+
+
+NOT_DENYLISTED: Final = (Nanos(0), Nanos(0))
+
+
+class Puller:
+    """The follower's end of replication.
+
+    1. There is one pull at a time. If the source is known to be ahead of us, an unanswered pull is
+       repeated with exponential backoff. Every pull is given up at its deadline.
+    2. Entries are accepted only in answer to the current pull, and only at the end of our log.
+    3. Our log is truncated only if the source's last entry has a higher term than ours.
+    4. If the source has compacted the entries that we need, we pull its snapshot in chunks. The
+       callback ``install`` receives the complete snapshot, and may raise ``MalformedImage``.
+    """
+
+    def __init__(
+        self, state: NodeState, gossip: Gossip, install: Callable[[Snapshot], None]
+    ) -> None:
+        self._state = state
+        self._gossip = gossip
+        self._pull: Pull | None = None
+        self._retried_pull: Pull | None = None
+        """The last pull that we retried. A late answer to it is still a sample of response time."""
+        self._answer_times = RttEstimator()
+        self._denylist: dict[NodeId, tuple[Nanos, Nanos]] = {}
+        self._needs_report = False
+        self._report_due = state.now
+        self._term = state.term
+        self._install = install
+        self._transfer = SnapshotReceiver()
+        self._has_chain_limits = state.config.has_chain_limits
+        self._timeout = state.rules.pull_timeout(state.config.request_timeout_ns)
+        self._topology_cache_key: tuple[object, ...] = ()
+        """A cache for ``_has_better_source``: the last inputs for which it returned false."""
+        self._cached_role: Role | None = None
+        self._cached_may_pull = False
+        """A cache of ``_may_pull``, valid as long as our role equals ``self._cached_role``."""
+        self.source: NodeId | None = None
+        self._recorded_source: NodeId | None = None
+        self.wake_at = NEVER
+
+    @property
+    def _may_pull(self) -> bool:
+        return self._state.rules.may_pull(is_follower=self._state.role is Role.FOLLOWER)
+
+    # --- requests --------------------------------------------------------------
+
+    def schedule_report(self) -> None:
+        """Schedule telling our sync source that our log position, or a relayed one, moved."""
+        self._needs_report = True
+
+    def maybe_send_requests(self) -> None:
+        """Send our sync source the pulls and the reports of log positions that are due.
+
+        Call this right before messages are sent, so that the requests carry the latest state.
+        """
+        state, pull = self._state, self._pull
+        if state.role is not self._cached_role:
+            self._cached_role, self._cached_may_pull = state.role, self._may_pull
+            if not self._cached_may_pull:
+                self.source, self._pull, self.wake_at = None, None, NEVER
+                self._transfer.reset()
+        if not self._cached_may_pull or (
+            pull is not None
+            and not self._needs_report
+            and state.now < self.wake_at
+            and self._term == state.term
+            and not self._long_poll_has_entries(pull)
+            and not self._should_change_source(pull.source)
+        ):
+            return
+        self._send_due_requests()
+        if self._pull is not None:
+            self.wake_at = min(self._pull.retry_at, self._report_due)
+        else:
+            waits = (until for until, _ in self._denylist.values() if until > state.now)
+            self.wake_at = min(waits, default=NEVER)
+
+    def _send_due_requests(self) -> None:
+        state = self._state
+        if self._term != state.term:
+            self._term = state.term
+            # Whatever was wrong with these sources may be over in a new term.
+            self._denylist.clear()
+        if self._pull is not None:
+            if state.now >= self._pull.deadline:
+                state.outbox.state_events.append(
+                    PullFailed(UNSTAMPED, self._pull.source, answered=False)
+                )
+                self._denylist_source(self._pull.source)
+            elif self._should_change_source(self._pull.source):
+                self._pull = None
+            elif self._long_poll_has_entries(self._pull):
+                # The source had no entries for us until now, so start timing its answer here.
+                deadline = min(self._pull.deadline, state.now + self._timeout)
+                retry_timeout = self._retry_timeout(self._pull.source)
+                retry_at = min(deadline, state.now + retry_timeout)
+                self._pull = self._pull._replace(
+                    sent_at=state.now,
+                    deadline=Nanos(deadline),
+                    retry_timeout=retry_timeout,
+                    retry_at=Nanos(retry_at),
+                )
+            elif state.now >= self._pull.retry_at:
+                self._retried_pull = self._pull
+                self._send_pull(self._pull.source, self._pull)
+        if self._pull is None:
+            self._choose_source()
+        if self.source is None:
+            return
+        if self._needs_report or state.now >= self._report_due:
+            self._needs_report = False
+            # A lost report must not stall the commit point forever (D6).
+            self._report_due = Nanos(state.now + state.config.election_timeout_min_ns // 2)
+            if self._pull is not None:  # Otherwise the next pull carries our gossip records.
+                state.outbox.request(self.source, UpdatePosition())
+        if self._pull is None and not state.disk_is_full:
+            self._send_pull(self.source)
+
+    def _send_pull(self, source: NodeId, retried: Pull | None = None) -> None:
+        """Send a pull for entries or a snapshot chunk; ``retried`` is the pull being retried."""
+        state, config = self._state, self._state.config
+        if source != self._recorded_source:
+            self._recorded_source = source
+            state.outbox.state_events.append(SourceChosen(UNSTAMPED, source))
+        wait, retry_timeout = config.pull_wait_ns, None
+        commit = state.advertised_commit
+        body: PullEntries | PullSnapshot = PullEntries(
+            state.log.last, commit, config.entries_max, wait
+        )
+        if retried is not None and retried.retry_timeout is not None:
+            retry_timeout = Nanos(2 * retried.retry_timeout)
+        elif self._transfer.is_pulling_from(source) and state.rules.installs_snapshot(
+            self._transfer.position, state.known_commit
+        ):
+            wait = Nanos(0)
+            body = self._transfer.next_pull(config.snapshot_chunk_bytes)
+        elif self._is_ahead(source):
+            wait = Nanos(0)
+            retry_timeout = self._retry_timeout(source)
+        request = state.outbox.request(source, body)
+        now = state.now
+        deadline = Nanos(now + wait + self._timeout)
+        if retried is not None:
+            deadline = retried.deadline
+        retry_at = deadline if retry_timeout is None else Nanos(min(deadline, now + retry_timeout))
+        self._pull = Pull(source, request, now, deadline, retry_timeout, retry_at)
+
+    def _is_ahead(self, source: NodeId) -> bool:
+        record = self._gossip.records.get(source)
+        return record is not None and record.last > self._state.log.last
+
+    def _long_poll_has_entries(self, pull: Pull) -> bool:
+        """Return whether ``pull`` is a long poll whose answer should now be on its way.
+
+        That is so once gossip shows that the source has entries that we lack.
+        """
+        return (
+            pull.retry_timeout is None
+            and self._is_ahead(pull.source)
+            and not self._transfer.is_pulling_from(pull.source)
+        )
+
+    def _retry_timeout(self, source: NodeId) -> Nanos:
+        config = self._state.config
+        return self._state.rules.pull_retry_timeout(
+            self._answer_times.timeout(source),
+            minimum=Nanos(config.heartbeat_interval_ns // 2),
+            maximum=self._timeout,
+        )
+
+    # --- answers ---------------------------------------------------------------
+
+    def on_pulled_entries(self, message: Message, pulled: PulledEntries) -> None:
+        state = self._state
+        if not self._complete_pull(message):
+            return
+        if not state.rules.accepts_pulled_entries(
+            state.log.last, pulled.previous, message.term, state.term
+        ):
+            return
+        self._denylist.pop(NodeId(message.source), None)
+        for entry in state.rules.entries_to_append(pulled.entries):
+            state.append(entry)
+        if pulled.entries:
+            self.schedule_report()
+        # Our log is now a prefix of the source's, so the source's commit point holds for ours.
+        state.learn_commit(
+            state.rules.commit_from_source(pulled.commit.index, state.log.last.index),
+            message.source,
+        )
+
+    def on_mismatch(self, message: Message, mismatch: PullMismatch) -> None:
+        state = self._state
+        if not self._complete_pull(message):
+            return
+        if not state.rules.may_truncate(state.log.last, mismatch.last):
+            state.outbox.state_events.append(
+                PullFailed(UNSTAMPED, NodeId(message.source), answered=True)
+            )
+            self._denylist_source(
+                NodeId(message.source)
+            )  # The source is behind: do not truncate (D2).
+            return
+        keep = common_point(state.log.term_ends, mismatch.runs)
+        if keep.index < mismatch.base.index and state.rules.installs_snapshot(
+            mismatch.base, state.known_commit
+        ):
+            # The logs diverge at an entry that the source has compacted, so we cannot get its
+            # entries from there on.
+            self._start_snapshot_transfer(NodeId(message.source), mismatch.base)
+        else:
+            state.truncate(keep)
+
+    def on_too_old(self, message: Message, too_old: PullTooOld) -> None:
+        state = self._state
+        source = NodeId(message.source)
+        if not self._complete_pull(message):
+            return
+        if state.rules.installs_snapshot(too_old.snapshot, state.known_commit):
+            self._start_snapshot_transfer(source, too_old.snapshot)
+        else:
+            self._denylist_source(source)  # The source has nothing that we lack.
+
+    def on_snapshot_chunk(self, message: Message, chunk: SnapshotChunk) -> None:
+        state = self._state
+        source = NodeId(message.source)
+        is_expected = self._complete_pull(message)
+        if not self._may_pull or not (is_expected or self._transfer.is_next_chunk(chunk)):
+            return
+        if not state.rules.installs_snapshot(chunk.position, state.known_commit):
+            if is_expected:  # Otherwise the chunk is just late, and the source is not at fault.
+                self._denylist_source(source)
+            return
+        if not self._transfer.add(chunk):
+            self._denylist_source(source)
+            return
+        self._denylist.pop(source, None)
+        snapshot = self._transfer.snapshot()
+        if snapshot is None:
+            return
+        self._transfer.reset()
+        try:
+            self._install(snapshot)
+        except MalformedImage:
+            self._denylist_source(source)
+            return
+        self.schedule_report()
+
+    def _start_snapshot_transfer(self, source: NodeId, snapshot: Position) -> None:
+        state = self._state
+        if not state.rules.installs_snapshot(self._transfer.position, state.known_commit):
+            self._transfer.reset()  # We already have the entries that the old transfer covers.
+        self._transfer.start(source, snapshot)
+
+    def _complete_pull(self, message: Message) -> bool:
+        """Return whether ``message`` answers the pull under way, and if so end that pull."""
+        pull, retried = self._pull, self._retried_pull
+        for attempt in (pull, retried):
+            if (
+                attempt is not None
+                and attempt.request == message.request
+                and attempt.retry_timeout is not None
+            ):
+                rtt = Nanos(self._state.now - attempt.sent_at)
+                self._answer_times.add(attempt.source, rtt)
+        if pull is None or not self._may_pull:
+            return False
+        if pull.request != message.request or pull.source != message.source:
+            return False
+        self._pull = None
+        return True
+
+    # --- source ----------------------------------------------------------------
+
+    def _choose_source(self) -> None:
+        """Choose the node to pull from; the leader is preferred if reachable (PROTOCOL D3)."""
+        rules, records, last = self._state.rules, self._gossip.records, self._state.log.last
+        current, leader = self.source, self._state.leader
+        if leader is not None and self._is_usable(leader):
+            if self._has_chain_limits:
+                self.source = self._choose_within_limits(leader)
+            else:
+                self.source = rules.choose_sync_source(last, records[leader], (), {}, 1)
+        elif self._state.config.shape is ReplicationShape.STAR:
+            self.source = None
+        elif (
+            current is None
+            or not self._may_chain(current)
+            or not rules.keeps_sync_source(last, records[current])
+        ):
+            others = [node for node in records if node != self._state.id]
+            candidates = [records[node] for node in others if self._may_chain(node)]
+            self.source = rules.choose_sync_source(
+                last, None, candidates, self._rtts(candidates), self._state.config.entries_max
+            )
+        if self.source != current:
+            self.schedule_report()
+
+    def _choose_within_limits(self, leader: NodeId) -> NodeId:
+        state, gossip = self._state, self._gossip
+        config, own = state.config, state.id
+        sources = {
+            peer: gossip.records[peer].source
+            for peer in state.peers
+            if peer in gossip.records and not gossip.is_unreachable(peer)
+        }
+        chains = SyncTree(
+            rules=state.rules,
+            members=tuple(sorted({*state.peers, own})),
+            sources={**sources, leader: None, own: self.source},
+            leader=leader,
+            children_max=config.children_max,
+            depth_max=config.depth_max,
+        )
+        usable = [gossip.records[peer] for peer in state.peers if self._is_usable(peer)]
+        return choose_within_limits(chains, own, state.log.last, usable, self._rtts(usable))
+
+    def _rtts(self, records: Iterable[GossipRecord]) -> dict[NodeId, Nanos]:
+        """Return the round-trip times to the nodes in ``records``, as far as measured."""
+        measured = ((r.node, self._gossip.round_trips.smoothed(r.node)) for r in records)
+        return {node: rtt for node, rtt in measured if rtt is not None}
+
+    def _may_chain(self, peer: NodeId) -> bool:
+        return self._is_usable(peer) and self._state.rules.may_pull_from(
+            pulls_from_us=self._gossip.pulls_from_us(peer)
+        )
+
+    def _is_usable(self, peer: NodeId) -> bool:
+        until, _ = self._denylist.get(peer, NOT_DENYLISTED)
+        gossip = self._gossip
+        is_reachable = gossip.is_connected(peer) and not gossip.is_unreachable(peer)
+        return is_reachable and self._state.now >= until
+
+    def _should_change_source(self, source: NodeId) -> bool:
+        """Return whether to switch from ``source`` to a better one, usually the leader."""
+        leader, has_chain_limits = self._state.leader, self._has_chain_limits
+        if leader is None or (leader == source and not has_chain_limits):
+            return False
+        if not self._is_usable(leader):
+            return False
+        return not has_chain_limits or self._has_better_source(leader, source)
+
+    def _has_better_source(self, leader: NodeId, source: NodeId) -> bool:
+        state = self._state
+        # ``last_tick_at`` is in this cache key because ``update_count`` does not change when a node
+        # falls silent.
+        key = (self._gossip.update_count, state.last_tick_at, state.log.last, leader, source)
+        if key == self._topology_cache_key:
+            return False
+        self._topology_cache_key = (
+            () if (is_better := self._choose_within_limits(leader) != source) else key
+        )
+        return is_better
+
+    def _denylist_source(self, source: NodeId) -> None:
+        """Stop pulling from ``source`` for a while, with exponential backoff."""
+        config = self._state.config
+        _, backoff = self._denylist.get(source, NOT_DENYLISTED)
+        backoff = Nanos(
+            min(max(2 * backoff, config.heartbeat_interval_ns), config.election_timeout_max_ns)
+        )
+        self._denylist[source] = (Nanos(self._state.now + backoff), backoff)
+        self.source, self._pull = None, None

@@ -1,0 +1,150 @@
+"""A diagnosis from the history and the messages claims only what they show."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from hearsay.analysis.diagnosis import (
+    add_diagnoses,
+    diagnose_by_faults,
+    diagnose_by_messages,
+    lost_addition,
+)
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.sets import SetChecker
+from hearsay.checker.linearizability.check import check
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, with_loss
+from hearsay.histories.cluster.messages import RecordedMessage
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation_parser import parse_history
+
+STALE = parse_history(
+    "0 at n0: write x 1 [1.0 s, 1.1 s]\n0 at n0: write x 2 [2.0 s, 2.1 s]\n"
+    "1 at n0: read x -> 1 [5.0 s, 5.1 s]"
+)
+
+
+def kill(began_ms: int) -> FaultWindow:
+    began = Nanos(began_ms * MS)
+    return FaultWindow(
+        kind="kill", nodes=("n0",), detail="", began=began, ended=Nanos(began + SECOND), evidence=""
+    )
+
+
+def diagnosed(verdict: Verdict, history: History) -> Anomaly:
+    verdict = add_diagnoses(verdict, history, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    return verdict.anomalies[0]
+
+
+@pytest.mark.parametrize(
+    ("began_ms", "said"),
+    [
+        (
+            2_130,
+            "n0 answered process 0's write of 2, and was stopped 30.0 ms later (kill, 2.130 s to"
+            " 3.130 s); after its restart it answered process 1's read of 1",
+        ),
+        (5_200, ""),  # It may have struck before it was confirmed.
+        (9_000, "no fault had begun by then"),
+    ],
+)
+def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(began_ms: int, said: str) -> None:
+    history = replace(STALE, faults=(kill(began_ms),))
+    assert diagnosed(check(history, CasRegister()), history).diagnosis == said
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ("0: read x -> 0 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "as null (None), not as 0"),
+        ("0: cas x nil -> 1: saw 0 [1 s, 2 s]", "as null (None), not as 0"),
+        ("0: read x -> 41 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "left from an earlier run"),
+        ("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]", "left from an earlier run"),
+        ("0: write x 1 [1 s, 2 s]\n0: read x -> nil [3 s, 4 s]", ""),
+        ("0: write x 1 [1 s, 2 s]\n0: read x -> 41 [3 s, 4 s]", ""),
+    ],
+)
+def test_common_mistakes_get_a_hint(text: str, hint: str) -> None:
+    history = parse_history(text)
+    found = diagnosed(check(history, CasRegister()), history).hint
+    assert hint in found
+    assert bool(found) == bool(hint)
+
+
+def test_transactions_and_sets_get_the_same_hints() -> None:
+    zero = parse_history("0: txn { read x; write x 1 } -> 0 [1 s, 2 s]")
+    assert "not as 0" in diagnosed(TransactionChecker("wr").check(zero, Budget()), zero).hint
+    old = parse_history("0: add s 1 [1 s, 2 s]\n0: read s -> [1, 99] [3 s, 4 s]")
+    assert "earlier run" in diagnosed(SetChecker().check(old, Budget()), old).hint
+
+
+def test_after_a_fault_a_value_from_nowhere_gets_no_hint() -> None:
+    history = replace(parse_history("0: read x -> 0 [1 s, 2 s]"), faults=(kill(100),))
+    assert not diagnosed(check(history, CasRegister()), history).hint
+
+
+def message(at_s: int, body: str, *, arrives: bool = False, to: str = "n3") -> RecordedMessage:
+    return RecordedMessage(
+        at_s * SECOND, at_s * SECOND + MS if arrives else None, "n0", to, "", body
+    )
+
+
+@pytest.mark.parametrize(
+    ("messages", "said"),
+    [
+        (
+            [message(2, "[37]"), message(3, '["37"]'), message(4, "[37]", arrives=True, to="n2")],
+            "37 was sent to n3 twice (by n0 at 2.000 s and by n0 at 3.000 s), dropped both times,"
+            " and never sent again before that read",
+        ),
+        (
+            [message(2, "[37]"), message(3, "[36, 37]", arrives=True)],
+            "n3 received a message that names 37 (from n0 at 3.001 s), before that read",
+        ),
+        (
+            [message(0, "[37]"), message(2, '{"msg_id": 37, "a": [137, 37.5, -37]}', arrives=True)],
+            "no message to n3 named 37 before that read",
+        ),
+        ([message(2, "[37]"), message(3, "[1, 2, 37…", arrives=True)], ""),
+    ],
+)
+def test_a_lost_element_is_followed_through_the_messages(
+    messages: list[RecordedMessage], said: str
+) -> None:
+    history = parse_history("0 at n1: add s 37 [1.0 s, 1.1 s]\n1 at n3: read s -> [] [9 s, 10 s]")
+    lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
+    assert lost is not None
+    assert diagnose_by_messages(history, lost, messages).description == said
+
+
+def test_the_earliest_of_many_violations_is_shown() -> None:
+    writes = [f"0: write k{n} 1 [{n} s, {n}.5 s]" for n in range(1, 31)]
+    reads = [f"0: read k{30 - n} -> nil [{40 + n} s, {40 + n}.5 s]" for n in range(30)]
+    history = parse_history("\n".join(writes + reads))
+    assert diagnosed(check(history, CasRegister()), history).evidence == (29, 30)
+
+
+def test_a_dependency_is_not_called_an_order_in_time() -> None:
+    history = parse_history(
+        "0: txn { append x 1; append y 1 } [1 s, 2 s]\n"
+        "1: txn { read x; append y 2 } -> [] [1.5 s, 4 s]\n"
+        "2: txn { read x; read y } -> [1] | [1, 2] [5 s, 6 s]"
+    )
+    verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
+    message = diagnosed(verdict, history).explanation
+    assert message.endswith("although the reader's own write to y follows the writer's")
+
+
+def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
+    history = parse_history("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]")
+    counted = with_loss(check(history, CasRegister()), 1, 1, "writes")
+    verdict = add_diagnoses(counted, history, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "this run had no faults")

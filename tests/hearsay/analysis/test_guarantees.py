@@ -1,0 +1,130 @@
+"""A valid verdict is one plain line that says what holds; ``explain`` has the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+import hearsay
+from hearsay.analysis.guarantees import GUARANTEES, with_guarantee
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdict import Observations, Valid
+from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
+from hearsay.workloads.catalogue import WORKLOADS, all_checkers
+from tests.commands import hearsay_here
+
+REGISTER = "0: write x 1: ok [0, 1]\n1: read x -> 1 [2, 3]\n"
+STALE = """
+{:process 0 :type :invoke :f :txn :value [[:append :x 1]]}
+{:process 0 :type :ok :f :txn :value [[:append :x 1]]}
+{:process 1 :type :invoke :f :txn :value [[:r :x nil]]}
+{:process 1 :type :ok :f :txn :value [[:r :x []]]}
+{:process 2 :type :invoke :f :txn :value [[:r :x nil]]}
+{:process 2 :type :ok :f :txn :value [[:r :x [1]]]}
+"""
+
+
+def said(tmp_path: Path, command: str, name: str, text: str, options: str = "") -> list[str]:
+    (tmp_path / name).write_text(text)
+    done = hearsay_here(command, name, *options.split(), cwd=tmp_path)
+    assert done.returncode == 0, done
+    return done.stdout.splitlines()
+
+
+def test_every_stock_checker_says_what_it_guarantees() -> None:
+    for workload in WORKLOADS.values():
+        first, *others = all_checkers(workload)
+        assert isinstance(first, TransactionChecker) or GUARANTEES[first.name]
+        assert all(each.name in GUARANTEES for each in others)
+
+
+@pytest.mark.parametrize(
+    ("options", "holds"),
+    [
+        ("", "the history is linearizable"),
+        ("--consistency-model sequential", "the history is sequentially consistent"),
+        ("--consistency-model regular", "the registers are regular"),
+    ],
+)
+def test_the_line_names_the_condition(tmp_path: Path, options: str, holds: str) -> None:
+    first, *_ = said(tmp_path, "check", "h.txt", REGISTER, options)
+    assert first == f"Valid: {holds} (1 answer checked)."
+
+
+def test_the_engine_belongs_to_explain_and_json(tmp_path: Path) -> None:
+    assert "(by " not in "".join(said(tmp_path, "check", "h.txt", REGISTER))
+    assert "(by " in said(tmp_path, "explain", "h.txt", REGISTER)[1]
+    assert "(by " in "".join(said(tmp_path, "check", "h.txt", REGISTER, "--json"))
+
+
+def test_other_levels_belong_to_explain(tmp_path: Path) -> None:
+    options = "--workload append --consistency-model serializable"
+    checked = said(tmp_path, "check", "h.edn", STALE, options)
+    assert checked[0] == "Valid: the history is serializable (2 reads checked)."
+    assert "satisfy" not in "".join(checked)
+    assert "it may still satisfy" in said(tmp_path, "explain", "h.edn", STALE, options)[1]
+
+
+def test_what_was_left_out_is_told_below_and_counted_once(tmp_path: Path) -> None:
+    def is_quiet(_: object) -> Iterator[hearsay.Anomaly]:
+        yield from ()
+
+    (path := tmp_path / "h.edn").write_text(
+        "{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok :f :write :value 1}"
+        "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 1 :age 7}"
+    )
+    assert str(hearsay.check(path, model="register", checkers=[is_quiet])).splitlines()[:2] == [
+        "Valid: the history is linearizable (1 answer checked).",
+        "  left out: 1 value of the unknown field 'age'",
+    ]
+
+
+def in_turn(*calls: tuple[str, str, str]) -> str:
+    """Return EDN in which one process makes these calls: function, argument and answer."""
+    return "".join(
+        f"{{:process 0 :type :invoke :f :{f} :value {argument}}}"
+        f"{{:process 0 :type :ok :f :{f} :value {answer}}}\n"
+        for f, argument, answer in calls
+    )
+
+
+ADD, SEE, MISS = ("add", "1", "1"), ("read", "nil", "[1]"), ("read", "nil", "[]")
+PUT, TAKE = ("enqueue", "1", "1"), ("dequeue", "nil", "1")
+
+
+@pytest.mark.parametrize(
+    ("workload", "text", "below"),
+    [
+        ("broadcast", in_turn(ADD, MISS, SEE), ["  allowed: 1 stale element"]),
+        ("broadcast", in_turn(ADD, SEE, SEE), []),
+        ("total-queue", in_turn(PUT, TAKE, TAKE), ["  allowed: 1 duplicated element"]),
+        ("total-queue", in_turn(PUT, TAKE), []),
+    ],
+)
+def test_flaws_that_break_no_rule_are_told_below_and_stored(
+    tmp_path: Path, workload: str, text: str, below: list[str]
+) -> None:
+    (path := tmp_path / "h.edn").write_text(text)
+    verdict = hearsay.check(path, workload=workload)
+    assert verdict.message.startswith("Valid: no element was lost or invented")
+    assert [line for line in str(verdict).splitlines() if "allowed" in line] == below
+    write_verdicts(tmp_path / "verdict.json", verdict.verdicts)
+    assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
+
+
+def test_what_nobody_read_is_not_said_to_be_safe(tmp_path: Path) -> None:
+    text = in_turn(ADD, SEE, ("add", "2", "2"))
+    assert said(tmp_path, "check", "h.edn", text, "--workload broadcast")[:2] == [
+        "Valid: no element was found lost or invented (1 element checked).",
+        "  left out: 1 element added after the last read began",
+    ]
+
+
+@pytest.mark.parametrize("fields", [{}, {"linearizable": True}, {"checker": TransactionChecker()}])
+def test_a_checker_of_the_user_borrows_no_stock_guarantee(fields: dict[str, object]) -> None:
+    own = SimpleNamespace(name="bank", **fields)
+    verdict = with_guarantee(Valid(Observations(used=2, what="reads")), own)
+    assert verdict_message(verdict) == "Valid: bank found no violation (2 reads checked)."

@@ -1,0 +1,330 @@
+"""Tests with fake workers of how a campaign hands out work, records results, and resumes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import assert_never
+
+import pytest
+from msgspec import structs
+from msgspec.structs import replace
+
+from hearsay.campaign.coordinator import (
+    KNOWN_RUNS_KEPT_MAX,
+    Coordinator,
+    delete_orphan_runs,
+    open_campaign,
+)
+from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.records import CampaignDirectory, CampaignRecord, CanaryResult, Record
+from hearsay.campaign.spec import read_spec
+from hearsay.campaign.summary import EndReason, planned_tasks
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunStore
+from tests.checker.verdicts import valid
+from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk
+from tests.hearsay.runs.searching import search_runs
+from tests.hearsay.runs.test_index import stored
+from tests.processes import ROOT
+
+STORE = ROOT / "docs" / "store" / "system.py"
+TEXT = """\
+[budget]
+reruns = 2
+
+[[matrix]]
+world = "simulated"
+seeds = "0..7"
+
+[[matrix]]
+world = "live"
+time = [5]
+seeds = "1..2"
+"""
+
+
+def result_of(item: Job) -> Record:
+    """Return a made-up result for ``item``.
+
+    A simulated run passes, and a live run fails. The repetition of a run (``RerunJob``) fails only
+    if its attempt number is odd.
+    """
+    match item:
+        case RunJob(task=task) if task.live:
+            return failing(task.number, "kill")
+        case RunJob(task=task):
+            return ran(task.number)
+        case RerunJob(task=task, attempt=attempt):
+            return again(task.number, attempt, found="raft: two leaders" if attempt % 2 else "")
+        case ShrinkJob(task=task):
+            return shrunk(task.number, "kill")
+        case CanaryJob(bug=bug):
+            return CanaryResult(bug=bug, seed=1, found=("raft: x",), runs=2, seconds=1.0)
+        case _:
+            assert_never(item)
+
+
+@dataclass(slots=True)
+class PretendingWorkers:
+    """Fake workers that run nothing: for each item they call ``before``, then make up a result."""
+
+    before: Callable[[Job], None] = lambda _: None
+    count: int = 1
+    did: list[Job] = field(default_factory=list)
+
+    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+        for item in items:
+            self.before(item)
+            self.did.append(item)
+            yield item, result_of(item)
+
+
+class Nobody:
+    def on_phase(self, phase: str, total: int) -> None: ...
+
+    def on_record(self, record: Record) -> None: ...
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    path = tmp_path / "small.toml"
+    path.write_text(TEXT)
+    return path
+
+
+def opened(file: Path, *, resume: bool = True) -> tuple[CampaignDirectory, CampaignRecord]:
+    spec, text = read_spec(file)
+    return open_campaign(file.parent / "runs", file, spec, text, resume=resume)
+
+
+def numbers(items: Iterable[Job]) -> list[int]:
+    return [item.task.number for item in items if isinstance(item, RunJob)]
+
+
+def test_everything_is_done_once_and_failures_are_looked_into(file: Path) -> None:
+    directory, record = opened(file)
+    workers = PretendingWorkers()
+    with directory:
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        assert coordinator.run() is EndReason.COMPLETE
+    assert isinstance(workers.did[0], CanaryJob)
+    assert numbers(workers.did) == list(range(10))
+    (group,) = coordinator.groups()
+    assert (len(group.members), group.rerun_failures, len(group.reruns)) == (2, 1, 2)
+    assert (group.signature, group.fault_kinds) == ("raft: two leaders", ("kill",))
+    assert sum(isinstance(item, ShrinkJob) for item in workers.did) == 1
+
+
+@pytest.mark.parametrize("when", range(0, 15, 2))
+def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) -> None:
+    def interrupts(_: Job) -> None:
+        if len(first.did) == when:
+            raise KeyboardInterrupt
+
+    first = PretendingWorkers(before=interrupts)
+    directory, record = opened(file)
+    with directory:
+        coordinator = Coordinator(directory, record, first, Nobody())
+        broken_off = when < 14
+        assert (coordinator.run() is EndReason.INTERRUPTED) == broken_off
+    second = PretendingWorkers()
+    directory, same = opened(file)
+    with directory:
+        assert same == record
+        coordinator = Coordinator(directory, same, second, Nobody())
+        assert coordinator.run() is EndReason.COMPLETE
+    done = [*first.did, *second.did]
+    assert len(done) == 14, "1 canary, 10 runs, 2 more to rate and 1 shrinking"
+    assert sorted(numbers(done)) == list(range(10))
+
+
+def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path) -> None:
+    first, record = opened(file)
+    first.close()
+    fresh, _ = opened(file, resume=False)
+    fresh.close()
+    assert fresh.path != first.path
+    file.write_text(TEXT + "# changed\n")
+    changed, other = opened(file)
+    changed.close()
+    assert changed.path not in {first.path, fresh.path}
+    assert other.text != record.text
+
+
+def test_a_campaign_that_somebody_conducts_is_left_to_them(file: Path) -> None:
+    first, _ = opened(file)
+    with first:
+        second, _ = opened(file)
+        second.close()
+    assert second.path != first.path
+
+
+def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
+    file.write_text(TEXT.replace("reruns = 2", "seconds = 16"))
+    directory, record = opened(file)
+    workers = PretendingWorkers()
+    with directory:
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        assert coordinator.run() is EndReason.BUDGET_SPENT
+    live = [item for item in workers.did if isinstance(item, RunJob) and item.task.live]
+    assert live == [], "5 s and what a live run takes besides are more than 16 s"
+    assert len(numbers(workers.did)) == 8
+
+
+def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = "1..9"'
+    file.write_text(f"[budget]\nseconds = 1\n[[matrix]]\n{matrix}")
+    directory, record = opened(file)
+    workers = PretendingWorkers()
+    with directory:
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        coordinator.run()
+    (made,) = (item.task for item in workers.did if isinstance(item, RunJob))
+    assert made.given_options["faults"]
+    assert planned_tasks(coordinator.tasks, coordinator.findings) == [made]
+
+
+@pytest.mark.parametrize(("keep", "kept"), [("failures", KNOWN_RUNS_KEPT_MAX + 1), ("all", 10)])
+def test_few_runs_of_a_known_failure_are_kept(
+    file: Path, monkeypatch: pytest.MonkeyPatch, keep: str, kept: int
+) -> None:
+    def spread(items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+        for item in items:
+            assert isinstance(item, RunJob)
+            number = item.task.number
+            yield item, replace(ran(number, "known", run=f"r/{number}"), known=(number // 9,))
+
+    file.write_text(f'canary = "none"\nkeep = "{keep}"\n{TEXT}')
+    directory, record = opened(file)
+    monkeypatch.setattr(PretendingWorkers, "imap_unordered", staticmethod(spread))
+    with directory:
+        Coordinator(directory, record, PretendingWorkers(), Nobody()).run()
+        assert len(directory.read_findings().run_names) == kept
+
+
+def test_runs_are_expected_to_take_as_long_as_they_did(file: Path) -> None:
+    file.write_text(TEXT.replace("reruns = 2", "seconds = 60"))
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(ran(0), seconds=50.0))
+        workers = PretendingWorkers()
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        assert coordinator.run() is EndReason.BUDGET_SPENT
+    assert not [item for item in workers.did if isinstance(item, RunJob) and not item.task.live]
+
+
+def test_examining_failures_ends_when_the_time_is_up(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file.write_text(TEXT.replace("reruns = 2", "reruns = 3\nseconds = 1000"))
+    workers = PretendingWorkers()
+
+    def now(_: Coordinator) -> float:
+        return 500.0 * sum(isinstance(item, RerunJob) for item in workers.did)
+
+    monkeypatch.setattr(Coordinator, "elapsed_s", property(now))
+    directory, record = opened(file)
+    with directory:
+        assert Coordinator(directory, record, workers, Nobody()).run() is EndReason.BUDGET_SPENT
+    assert [type(item) for item in workers.did[-4:]] == [RunJob, ShrinkJob, RerunJob, RerunJob]
+
+
+def test_a_short_campaign_shrinks_without_waiting_for_its_last_run(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 5\nseeds = "1..9"'
+    file.write_text(f'[budget]\nseconds = "1m"\n[[matrix]]\n{matrix}')
+    workers, phases = PretendingWorkers(), list[int]()
+    watcher = Nobody()
+    monkeypatch.setattr(watcher, "on_phase", lambda *_: phases.append(len(workers.did)))
+    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 20.0 * len(workers.did)))
+    directory, record = opened(file)
+    with directory:
+        Coordinator(directory, record, workers, watcher).run()
+    first, second = workers.did[: phases[2]]  # The phases are the canary, the runs and the rest.
+    assert isinstance(first, RunJob)
+    assert isinstance(second, ShrinkJob)
+    assert second.seconds_left == 38
+
+
+@pytest.mark.parametrize(("run_s", "is_shrunk"), [(1.0, True), (30.0, False)])
+def test_a_live_failure_is_shrunk_only_if_ten_trials_fit(
+    file: Path, monkeypatch: pytest.MonkeyPatch, run_s: float, *, is_shrunk: bool
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 1\nseeds = "1"'
+    file.write_text(f"[budget]\nseconds = 100\n[[matrix]]\n{matrix}")
+    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 70.0))
+    workers = PretendingWorkers()
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(failing(0, "kill"), seconds=run_s))
+        Coordinator(directory, record, workers, Nobody()).run()
+    assert any(isinstance(item, ShrinkJob) for item in workers.did) == is_shrunk
+
+
+@pytest.mark.parametrize(("budget_s", "share"), [(100, 1.02), (100, 2), (1, 20)])
+def test_a_run_that_outlasts_the_budget_still_counts(
+    file: Path, monkeypatch: pytest.MonkeyPatch, budget_s: int, share: float
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = {{fresh = 1}}'
+    file.write_text(f"[budget]\nseconds = {budget_s}\n[[matrix]]\n{matrix}")
+
+    def waits(_: Job) -> None:
+        monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: share * budget_s))
+        coordinator.check_deadline()
+
+    directory, record = opened(file)
+    with directory:
+        coordinator = Coordinator(directory, record, PretendingWorkers(before=waits), Nobody())
+        assert coordinator.run() is EndReason.BUDGET_SPENT
+    assert len(coordinator.findings.by_task) == 1
+
+
+def test_time_spent_before_counts(file: Path) -> None:
+    file.write_text(TEXT.replace("reruns = 2", "seconds = 3000"))
+    directory, record = opened(file)
+    slow = CanaryResult(bug="stale-read", seed=1, found=("x",), runs=1, seconds=2999.0)
+    with directory:
+        directory.append(slow)
+        workers = PretendingWorkers()
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        assert coordinator.run() is EndReason.BUDGET_SPENT
+    assert workers.did == []
+
+
+def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
+    spoken_of = stored(tmp_path, RunOptions(seed=3), valid())
+    orphan = stored(tmp_path, RunOptions(seed=3), None)
+    foreign = stored(tmp_path, RunOptions(seed=4), None)
+    known = findings(ran(0, run=f"register/{spoken_of.path.name}"))
+    assert delete_orphan_runs(tmp_path, "nightly/1", known) == 1
+    assert not orphan.path.exists()
+    assert {run.name for run in search_runs(tmp_path)} == {
+        f"register/{one.path.name}" for one in (spoken_of, foreign)
+    }
+    assert RunStore(tmp_path).find(foreign.path.name) == foreign
+
+
+def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
+    failed = stored(tmp_path, RunOptions(seed=3), None)
+    error = structs.replace(ran(0, "environment"), logs=f"register/{failed.path.name}")
+    assert delete_orphan_runs(tmp_path, "nightly/1", findings(error)) == 0
+    assert delete_orphan_runs(tmp_path, "nightly/1", findings()) == 1
+
+
+@pytest.mark.parametrize(
+    ("seeds", "ending", "runs"),
+    [("{fresh = 9}", EndReason.COMPLETE, 1), ('"1..9"', EndReason.BUDGET_SPENT, 9)],
+)
+def test_only_the_first_of_the_fresh_seeds_must_fit_into_the_time(
+    file: Path, seeds: str, ending: EndReason, runs: int
+) -> None:
+    file.write_text(f'[budget]\nseconds = 500\n[[matrix]]\nworld = "simulated"\nseeds = {seeds}')
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(ran(0), at=500.0))
+        coordinator = Coordinator(directory, record, PretendingWorkers(), Nobody())
+        assert coordinator.run() is ending
+    assert len(planned_tasks(coordinator.tasks, coordinator.findings)) == runs

@@ -1,0 +1,181 @@
+"""The file of known failures, and which runs it excuses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hearsay.base.errors import BadInput
+from hearsay.campaign.job_runner import apply_known_failures
+from hearsay.campaign.known_failures import KnownFailure, format_known_entries, read_known_failures
+from hearsay.campaign.records import TaskResult
+from hearsay.campaign.spec import known_failures_of, read_spec
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.histories.history import History
+from hearsay.library.run_result import RunResult
+from hearsay.runs.options import RunOptions
+from tests.hearsay.campaign.findings import ran, task
+from tests.processes import ROOT
+
+ENTRY = 'signature = "a: b"\nreason = "x"\n'
+OPTIONS = RunOptions(
+    seed=1, system="db/store.py:fast", settings={"sync": "no"}, workload_options={"max-keys": 2}
+)
+
+
+def judged(*entries: str, other: Verdict | None = None) -> TaskResult:
+    """Return the record of a run that shows "set: lost", "set: stale" and "log: lost"."""
+    kinds = {"set": ("lost", "stale"), "log": ("lost",)}
+    verdicts: dict[str, Verdict] = {
+        name: Invalid(anomalies=tuple(anomaly(kind, f"{name} has {kind} items") for kind in some))
+        for name, some in kinds.items()
+    }
+    verdicts |= {} if other is None else {"other": other}
+    done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
+    known = [KnownFailure(signature=name, reason="x") for name in entries]
+    return apply_known_failures(ran(0, "invalid"), task(0), done, known)
+
+
+def anomaly(kind: str, explanation: str) -> Anomaly:
+    return Anomaly(kind=kind, explanation=explanation, evidence=())
+
+
+def test_a_run_is_known_only_if_every_kind_of_anomaly_is_listed() -> None:
+    assert judged().found == ("set: lost", "set: stale", "log: lost")
+    assert judged("set: stale", "set: lost").found == ("log: lost",)
+    whole = judged("set: other", "log: lost", "set: stale", "set: lost")
+    assert (whole.verdict, whole.known, whole.has_failed) == ("known", (1, 2, 3), False)
+
+
+@pytest.mark.parametrize(
+    ("cause", "verdict"),
+    [
+        (Cause.TIME_LIMIT, "inconclusive"),
+        (Cause.CHECKER_CRASHED, "environment"),
+        (Cause.NOTHING_TO_CHECK, "inconclusive"),
+        (Cause.INCOMPLETE_EVIDENCE, "inconclusive"),
+    ],
+)
+def test_a_known_failure_hides_no_unfinished_check(cause: Cause, verdict: str) -> None:
+    other = Inconclusive(cause=cause, detail="x")
+    assert judged("log: lost", "set: stale", "set: lost", other=other).verdict == verdict
+    partly = Invalid((anomaly("odd", "one key is wrong"),), undecided=other)
+    known = ("log: lost", "set: stale", "set: lost", "other: odd")
+    assert judged(*known, other=partly).verdict == verdict
+    assert judged(*known, other=Invalid(partly.anomalies)).verdict == "known"
+
+
+@pytest.mark.parametrize(
+    ("entry", "new"),
+    [
+        ({"signature": "a: b: stale"}, ("a: b: garbage",)),
+        ({"signature": "a: b"}, ("a: b: stale", "a: b: garbage")),
+    ],
+)
+def test_an_entry_with_a_signature_hides_no_other_symptom(
+    entry: dict[str, Any], new: tuple[str, ...]
+) -> None:
+    both = Invalid(tuple(Anomaly("b", "wrong", symptom=name) for name in ("stale", "garbage")))
+    done = RunResult(verdicts={"a": both}, history=History(()), options=OPTIONS)
+    assert (
+        apply_known_failures(
+            ran(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]
+        ).found
+        == new
+    )
+
+
+def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
+    mixed = judged("set: lost", "log: lost")
+    assert (mixed.verdict, mixed.found, mixed.known) == ("invalid", ("set: stale",), (0, 1))
+    message = "\n".join((mixed.sentence, *mixed.evidence))
+    assert "stale" in message
+    assert "lost" not in message
+
+
+@pytest.mark.parametrize(
+    ("field", "fits", "misses"),
+    [
+        ("workload", "register", "set"),
+        ("faults", ("kill",), ("kill", "clock")),
+        ("system", "store.py", "store.py:slow"),
+        ("nodes", 3, 5),
+        ("set", {"sync": False}, {"sync": True}),
+        ("option", {"max_keys": 2}, {"other": 2}),
+    ],
+)
+def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> None:
+    for value in (fits, misses):
+        narrowing: dict[str, Any] = {field: value}
+        entry = KnownFailure(signature="a: b", reason="x", **narrowing)
+        assert entry.applies_to(OPTIONS, ("kill", "pause")) == (value is fits)
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ('signature = "a: b"', r":1: known\[1\].*reason"),
+        ('signature = "a: b"\nreason = ""', r":3: known\[1\].reason: is empty"),
+        (ENTRY + 'finding = "a"', r":4: known\[1\].finding"),
+        ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
+        ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
+        ('reason = "x"', r":1: known\[1\].*signature"),
+        (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
+        (ENTRY + 'faults = ["powre"]', r":4: known\[1\].faults: .*did you mean power"),
+        (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
+    ],
+)
+def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: str) -> None:
+    (file := tmp_path / "known.toml").write_text(f"[[known]]\n{text}\n")
+    with pytest.raises(BadInput, match=problem):
+        read_known_failures(file, ["store.py"])
+
+
+@pytest.mark.parametrize(
+    ("named", "asked", "injected", "applies"),
+    [
+        ("kill", ("kill", "pause"), "pause", False),
+        ("power", ("power", "kill"), "kill", False),
+        ("power", ("kill:all",), "power", True),
+        ("kill:once", (), "kill", True),
+        ("kill", ("kill:terminate",), "kill:terminate", False),
+        ("partition:ring", ("partition",), "partition:bridge", False),
+        ("partition", (), "partition:bridge", True),
+        ("kill:all", ("kill:all", "partition"), "kill", True),
+        ("kill:all", ("kill",), "kill", False),
+        ("kill:all", ("kill:all", "kill"), "kill", False),
+    ],
+)
+def test_a_fault_counts_only_if_it_was_injected(
+    named: str, asked: tuple[str, ...], injected: str, applies: bool
+) -> None:
+    entry = KnownFailure(signature="a: b", reason="x", faults=(named,))
+    assert entry.applies_to(RunOptions(seed=1, faults=asked), [injected]) == applies
+
+
+def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
+    own = "class Own(Store):\n    @fault\n    def evict_all(self, node): ...\nsystem = Own()\n"
+    store = (ROOT / "docs" / "store" / "system.py").read_text()
+    (tmp_path / "own.py").write_text(f"{store}\nfrom hearsay import fault\n{own}")
+    matrix = 'world = "live"\nsystem = "own.py"\nrandomize = true\nseeds = "1"\nfaults = "kill"'
+    (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
+    entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
+    (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))
+    assert len(known_failures_of(read_spec(tmp_path / "night.toml")[0])) == 2
+
+
+def test_pasted_entries_cover_their_runs_and_no_more(tmp_path: Path) -> None:
+    (file := tmp_path / "known.toml").write_text("# Nothing yet.\n")
+    assert read_known_failures(file, []) == ()
+    runs = [
+        ('a: "b"', task(0), faults)
+        for faults in (("kill", "pause"), ("kill",), ("connections:reset",))
+    ]
+    file.write_text("\n".join(format_known_entries(runs)).replace('reason = ""', 'reason = "x"'))
+    assert read_known_failures(file, ["store.py"]) == tuple(
+        KnownFailure(signature='a: "b"', reason="x", workload="register", faults=(kind,))
+        for kind in ("kill", "connections:reset")
+    )

@@ -1,0 +1,110 @@
+"""What ``hearsay log`` and the report show of the way to a violation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.histories.cluster.messages import MessageWriter
+from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up
+from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, TermAdopted
+from hearsay.histories.history import History
+from hearsay.histories.notation_parser import parse_history
+from hearsay.report.data import Narrative
+from hearsay.report.narrative import abridged, narrative_of
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory
+from tests.hearsay.runs.test_index import stored
+
+HISTORY = parse_history(
+    "0 at n0: add s 5              [0.5 s, 0.6 s]\n"
+    "0 at n0: add s 7              [1.0 s, 1.1 s]\n"
+    "0 at n0: add other 1          [1.2 s, 1.3 s]\n"
+    "0 at n0: add s 8: failed      [1.4 s, 1.5 s]\n"
+    "0 at n0: add s 9              [1.6 s, 1.7 s]\n"
+    "1 at n1: read s -> [5, 9]     [5.0 s, 5.1 s]\n"
+    "1 at n1: read s -> [5, 9]     [6.0 s, 6.1 s]"
+)
+LOST = Anomaly("lost-element", "7 is lost", evidence=(1, 5))
+
+
+@pytest.fixture
+def run(tmp_path: Path) -> RunDirectory:
+    return stored(tmp_path, RunOptions(seed=1), Invalid((LOST,)))
+
+
+def told(
+    run: RunDirectory,
+    anomaly: Anomaly = LOST,
+    history: History = HISTORY,
+    trace: Sequence[NodeEvent] = (),
+) -> Narrative:
+    narrative = narrative_of(anomaly, run, history, (), {"n1": trace})
+    assert narrative is not None
+    return narrative
+
+
+def test_it_has_what_may_have_changed_the_key_between_the_ends_of_the_proof(
+    run: RunDirectory,
+) -> None:
+    narrative = told(run)
+    assert narrative.title == "What happened on s from 1.000 s to 5.100 s"
+    assert [(line.op, line.is_proof) for line in narrative.lines] == [
+        (1, True),
+        (4, False),
+        (5, True),
+    ]
+
+
+def test_it_has_restarts_and_log_lines_in_which_proxies_have_names(run: RunDirectory) -> None:
+    early, line = "long before\n", "dial 127.0.0.1:40123 failed, port=40123, pid 40123, x:40124\n"
+    log = run.path / "nodes" / "n1" / "server.log"
+    log.parent.mkdir(parents=True)
+    log.write_text(early + line)
+    observations = (
+        ProxyPort(Nanos(0), "n0", 40123),
+        LogSize(Nanos(100 * MS), "n1", len(early)),
+        Down(Nanos(2 * SECOND), "n1"),
+        Up(Nanos(3 * SECOND), "n1"),
+        LogSize(Nanos(4 * SECOND), "n1", len(early + line)),
+    )
+    run.observations.write_bytes(msgspec.json.Encoder().encode_lines(observations))
+    assert [line.text for line in told(run).lines if line.who == "n1"] == [
+        "its process ended",
+        "its process started",
+        "dial 127.0.0.1:40123[n0] failed, port=40123[n0], pid 40123, x:40124",
+    ]
+
+
+def test_it_has_the_messages_that_name_a_lost_element(run: RunDirectory) -> None:
+    with MessageWriter(run.messages) as record:
+        for target, body in (("n1", b"[7]"), ("n2", b"[7]"), ("n1", b"[17]"), ("c1", b"[7]")):
+            record.write(
+                sent_ns=2 * SECOND, arrived_ns=None, source="n0", target=target, kind="", body=body
+            )
+    assert [(it.text, it.is_proof) for it in told(run).lines if it.source == "messages"] == [
+        ("n0 to n1, lost: [7]", True),
+        ("n0 to n2, lost: [7]", False),
+    ]
+
+
+def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirectory) -> None:
+    trace: list[NodeEvent] = [TermAdopted(at=term * SECOND, term=term) for term in range(1, 20)]
+    trace.insert(8, RoleChanged(at=8 * SECOND + 1, role="leader", term=8))
+    broken = Anomaly("terms never go back", "", since=SECOND, at=19 * SECOND, nodes=("n1",))
+    shown = [(line.at // SECOND, line.is_proof) for line in told(run, broken, trace=trace).lines]
+    assert shown == [(1, True), (8, False), (16, False), (17, False), (18, False), (19, True)]
+
+
+def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -> None:
+    history = parse_history("\n".join(f"0: write x {n} [{n} s, {n}.5 s]" for n in range(1, 500)))
+    narrative = told(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
+    lines = abridged(narrative).lines
+    assert (len(narrative.lines), len(lines)) == (499, 17)
+    assert [line.op for line in lines if line.is_proof] == [0, 250, 498]

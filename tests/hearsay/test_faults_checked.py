@@ -1,0 +1,68 @@
+"""A run whose faults hit nothing is inconclusive, also when it is checked again from its files."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay import check
+from hearsay.analysis.stored_run import analyze
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.names import SECOND, Nanos
+from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Valid
+from hearsay.histories.cluster.event import FaultEnded
+from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Isolate
+from hearsay.nemesis.faults.process import CrashAt, Kill
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.target import Leader
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from tests.hearsay.stored import store_run
+
+NEVER = CrashAt(Leader(), count=1_000_000)
+"""A crash that never happens: it is due after a million actions of the leader."""
+
+
+def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> SimulationResult:
+    options = RunOptions(seed=1, time_s=5, rate_hz=50, concurrency=5)
+    steps = [
+        TimedFault(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
+        for at, fault in enumerate(faults)
+    ]
+    schedule = Schedule(steps=(*steps, heal_at(5 * SECOND)))
+    return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=3)))
+
+
+def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:
+    simulated = broken_by(NEVER)
+    verdicts = simulated.verdicts(Budget())
+    vain = verdicts["faults"]
+    assert isinstance(vain, Inconclusive)
+    assert vain.cause is Cause.NO_EFFECT
+    assert "had no effect: no node reached the crash point" in vain.detail
+    run = store_run(tmp_path, simulated)
+    again = analyze(run, Budget())
+    assert again.verdicts["faults"] == vain
+    assert isinstance(again.verdict, Inconclusive)
+    as_file = check(run.journal).exit_code
+    assert as_file is ExitCode.INCONCLUSIVE
+
+
+def test_one_fault_that_took_effect_is_enough() -> None:
+    verdict = broken_by(NEVER, Kill(Leader())).verdicts(Budget())["faults"]
+    assert isinstance(verdict, Valid)
+    assert verdict.observed.used == 1
+
+
+def test_fault_that_holds_until_the_end_reports_its_effect_when_all_is_healed() -> None:
+    simulated = broken_by(Isolate(Leader()), lasts_ns=4 * SECOND)
+    (ended,) = (event for event in simulated.events if isinstance(event, FaultEnded))
+    assert ended.effect
+    assert ended.evidence.startswith("dropped ")
+
+
+def test_a_run_that_planned_no_fault_is_not_judged_by_it() -> None:
+    assert "faults" not in broken_by().verdicts(Budget())
