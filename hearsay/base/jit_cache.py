@@ -24,8 +24,6 @@ _PACKAGES: Final = ("checker", "histories")
 _DIRECTORY: Final = ".jit_cache"
 _ENV_VAR: Final = "NUMBA_CACHE_DIR"
 _DIGEST: Final = re.compile(r"[0-9a-f]{16}")
-_IMPORT: Final = re.compile(rb"^from hearsay\.([\w.]+) import (\([^)]*\)|.*)", re.MULTILINE)
-_CONSTANT: Final = re.compile(rb"\b[A-Z][A-Z\d_]+\b")
 
 pre_compile_hooks: Final[list[Callable[[], None]]] = []
 """Functions to call, once, when this process first has to wait for the compiler."""
@@ -104,19 +102,9 @@ def _disable_cache() -> None:
 
 
 def _digest(root: Path) -> str:
-    """Return a hash of all source files on which JIT functions depend.
-
-    These are the files that define JIT functions or have "JIT function" in their path, plus the
-    files from which they import constants.
-    """
-    found = (path for package in _PACKAGES for path in (root / package).rglob("*.py"))
-    sources = {path.relative_to(root).as_posix(): path.read_bytes() for path in found}
-    chosen = {n for n, text in sources.items() if "kernel" in n or b"jit" in text}
-    for name in tuple(chosen):
-        for module, names in _IMPORT.findall(sources[name]):
-            if _CONSTANT.search(names):
-                chosen.add(f"{module.decode().replace('.', '/')}.py")
+    """Return a hash of all source files of the packages that JIT functions may depend on."""
     digest = blake2b(digest_size=8)
-    for name in sorted(chosen & sources.keys()):
-        digest.update(name.encode() + b"\0" + sources[name] + b"\0")
+    for package in _PACKAGES:
+        for path in sorted((root / package).rglob("*.py")):
+            digest.update(bytes(path.relative_to(root)) + b"\0" + path.read_bytes() + b"\0")
     return digest.hexdigest()

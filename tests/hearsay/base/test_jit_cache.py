@@ -18,7 +18,8 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "checker").mkdir()
     (tmp_path / "checker" / "callee.py").write_text("@njit\ndef f(): return 1\n")
     (tmp_path / "checker" / "caller.py").write_text("@njit\ndef g(): return f()\n")
-    (tmp_path / "checker" / "plain.py").write_text("x = 1\n")
+    (tmp_path / "nemesis").mkdir()
+    (tmp_path / "nemesis" / "plain.py").write_text("x = 1\n")
     return tmp_path
 
 
@@ -33,7 +34,7 @@ def test_a_jit_function_is_compiled_anew_when_one_that_it_calls_changes(
 ) -> None:
     before = chosen(root, monkeypatch)
     assert chosen(root, monkeypatch) == before
-    (root / "checker" / "plain.py").write_text("x = 2\n")
+    (root / "nemesis" / "plain.py").write_text("x = 2\n")
     assert chosen(root, monkeypatch) == before
     (root / "checker" / "callee.py").write_text("@njit\ndef f(): return 2\n")
     after = chosen(root, monkeypatch)
@@ -47,12 +48,11 @@ def test_a_jit_function_is_compiled_anew_when_a_constant_that_it_imports_changes
     constants = root / "checker" / "constants.py"
     constants.write_text("FIRST = 0\n")
     (root / "checker" / "user.py").write_text(
-        "from hearsay.checker.plain import name\n"
         "from hearsay.checker.constants import (\n    FIRST,\n    Other,\n)\n"
         "@njit\ndef f(): return FIRST\n"
     )
     before = chosen(root, monkeypatch)
-    (root / "checker" / "plain.py").write_text("x = 2\n")
+    (root / "nemesis" / "plain.py").write_text("x = 2\n")
     assert chosen(root, monkeypatch) == before
     constants.write_text("FIRST = 1\n")
     assert chosen(root, monkeypatch) != before
