@@ -60,8 +60,8 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     ended: dict[int, FaultEnded] = {}
     for event in without_calls(events):
         match event:
-            case JournalHeader(faults=planned):
-                pass
+            case JournalHeader():
+                planned = event.faults
             case FaultBegan(fault=fault):
                 began[fault] = event
             case FaultEnded(fault=fault):

@@ -68,7 +68,8 @@ class MetricLimit:
 def format_metric(value: float, unit: str = "", decimals: int | None = None) -> str:
     """Return a value with its unit and without trailing zeros: "23.4", "1,380 ms", "0.9987"."""
     decimals = decimals or _decimals_for(value)
-    return f"{value:,.{decimals}f}".rstrip("0").rstrip(".") + (unit and f" {unit}")
+    number = f"{value:,.{decimals}f}".rstrip("0").rstrip(".")
+    return f"{number} {unit}" if unit else number
 
 
 def _decimals_for(value: float) -> int:
@@ -129,7 +130,7 @@ def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
         explanation=(
             f"{anomaly.explanation} {len(unanswered):,} of"
             f" {format_count(len(history.ops), 'call')} did"
-            f" not succeed{nodes and f', at {nodes}'} (most often: {reason})."
+            f" not succeed{f', at {nodes}' if nodes else ''} (most often: {reason})."
         ),
         rule="the required share of all calls must succeed, during faults too",
         evidence=tuple(op.index for op in examples),

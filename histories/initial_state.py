@@ -101,7 +101,9 @@ def _setup_calls(
         elif "send" in functions:
             steps += [Send(key, element) for element in elements]
         elif "txn" in functions:
-            is_list = "write" not in functions or ("append" in functions and value is elements)
+            is_list = "write" not in functions or (
+                "append" in functions and isinstance(value, tuple)
+            )
             appends = (Append(key, element) for element in elements)
             steps += appends if is_list else [Write(key, _require_scalar(key, value))]
         elif "write" in functions:

@@ -221,10 +221,11 @@ def read_polls(path: Path) -> Iterator[NodePoll]:
 
 def numbered_lines(path: Path) -> Iterator[tuple[int, bytes]]:
     """Yield the lines of a file with their newlines, numbered from 1.  Raises HistoryError."""
-    number = 0
+    next_number = 1
     for block in _blocks(path):
-        for number, line in _lines(block, str(path), number + 1):  # noqa: B020  It counts on.
+        for number, line in _lines(block, str(path), next_number):
             yield number, line
+            next_number = number + 1
 
 
 def read_observations(path: Path) -> list[Observation]:

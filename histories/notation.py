@@ -196,7 +196,10 @@ def describe_op(
     format_time = format_time or time_formatter_for([op])
     outcome = describe_outcome(op.call, op.outcome, describe)
     separator = " " if outcome.startswith("->") else ": "
-    what, format_time = ("events ", str) if format_time is event_number else ("", format_time)
+    what = ""
+    if format_time is event_number:
+        what = "events "
+        format_time = str
     ended = "?" if op.completed == FOREVER else format_time(op.completed)
     where = f" at {op.node}" if op.node else ""
     return (
@@ -240,6 +243,7 @@ def event_number(time: Nanos) -> str:
 def _seconds_formatter(decimals: int) -> TimeFormatter:
     def format_time(time: Nanos) -> str:
         whole, rest = divmod(round(time, decimals - 9), SECOND)
-        return f"{whole}.{rest:09d}"[: decimals - 9 or None] + " s"
+        fraction = f"{rest:09d}"[:decimals]
+        return f"{whole}.{fraction} s"
 
     return format_time

@@ -82,7 +82,8 @@ def pair_events(
     """
     pairing = _HistoryBuilder(file)
     invoked, completed = pairing.on_invoke, pairing.on_complete
-    for pairing.line, event in zip(count(1) if lines is None else lines, events, strict=False):
+    for line, event in zip(count(1) if lines is None else lines, events, strict=False):
+        pairing.line = line
         # Nearly all events are of these two types, and ``match`` is slow.
         if type(event) is Invoked:
             invoked(event)

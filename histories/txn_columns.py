@@ -178,7 +178,8 @@ class _Builder:
             self.outcome.append(_outcome_code(outcome))
             answers = iter(outcome.values) if type(outcome) is Ok else None
             if type(call) is Txn:
-                self._add_steps(call.micro, call.key and f"{call.key}/", answers, op)
+                key_prefix = f"{call.key}/" if call.key else ""
+                self._add_steps(call.micro, key_prefix, answers, op)
             elif isinstance(call, Read | Write | Append):
                 self._add_steps((call,), "", answers, op)
             else:
@@ -319,7 +320,8 @@ def _prefix_encode(elements: tuple[Value, ...]) -> bytes:
         encoded = _encode(elements)
     except TypeError:  # A dict has a key that JSON lacks.
         encoded = b""
-    if encoded.rfind(b"[") or b'"' in encoded:  # Equal sets and dicts may differ in their order.
+    is_flat = encoded.rfind(b"[") == 0  # False for a nested list, and for a failed encoding.
+    if not is_flat or b'"' in encoded:  # Equal sets and dicts may differ in their order.
         encoded = _encode_sorted(to_json(elements))
     return encoded[:-1] + b"," if elements else b""
 

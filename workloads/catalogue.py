@@ -108,7 +108,8 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     chosen = _find(which)
     given = settings or {}
     known = [one.name for one in all_options(chosen)] if given else []
-    for unknown in sorted(given.keys() - known):
+    if unknown_names := given.keys() - known:
+        unknown = min(unknown_names)
         raise BadSetting(unknown, f"unknown option; {suggest_options(unknown, chosen.name, known)}")
     clients(given)
     limits_of(chosen, given)
@@ -148,7 +149,8 @@ def options(which: str | Workload) -> tuple[Option, ...]:
         BadSetting: One of its options has the name of one that every workload has.
     """
     own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
-    for name in sorted({one.name for one in own} & {one.name for one in shared}):
+    if clashes := {one.name for one in own} & {one.name for one in shared}:
+        name = min(clashes)
         raise BadSetting(name, "every workload has this option already; give yours another name")
     return (*own, *shared)
 

@@ -49,7 +49,8 @@ class Versioned(MixedWorkload):
         """Return a put for the version that clients last saw; one in eight is a version behind."""
         known = key.observed if isinstance(key.observed, int) else 0
         is_stale = number // 100 % 8 == 0
-        return Put(key.name, key.unique_value, max(known - is_stale, 0))
+        version = known - 1 if is_stale else known
+        return Put(key.name, key.unique_value, max(version, 0))
 
 
 WORKLOAD: Final = Versioned()

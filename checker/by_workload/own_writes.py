@@ -50,13 +50,16 @@ def _missed_own_writes(op: Op) -> Iterator[Anomaly]:
                 seen = next(answers)
                 known[key].append(seen)
                 own, replaced = written.get(key, (None, []))
-                missed = [each for each in appended[key] if each not in elements_of(seen)]
-                for unseen in [own] if seen in replaced else missed[:1]:
+                if seen in replaced:
+                    missed = [own]
+                else:
+                    missed = [each for each in appended[key] if each not in elements_of(seen)]
+                if missed:
                     yield anomaly(
                         "own-write-missed",
                         "Adya 1999",
                         (op,),
-                        f"process {op.process} wrote {describe_value(unseen)} to"
+                        f"process {op.process} wrote {describe_value(missed[0])} to"
                         f" {describe_key(key)} and then read {describe_value(seen)} there, in the"
                         " same transaction",
                         [describe_op(op)],

@@ -46,7 +46,8 @@ class SetChecker:
         lost: list[bool] = []
         for set_ in _sets(history, tally, all_reads=False):
             lost += set_.losses()
-            found += () if self.allow_duplicates else set_.duplicates()
+            if not self.allow_duplicates:
+                found += set_.duplicates()
             for element in set_.elements:
                 if not set_.finals:
                     tally.left_out["elements whose set had no final read"] += 1
@@ -88,7 +89,8 @@ class SetFullChecker:
         stale: list[tuple[_Set, _Element, Op]] = []
         for set_ in _sets(history, tally, all_reads=True, quiesced=self.quiesced):
             lost += set_.losses()
-            found += () if self.allow_duplicates else set_.duplicates()
+            if not self.allow_duplicates:
+                found += set_.duplicates()
             for element in set_.elements:
                 if set_.has_lost(element):
                     found.append(set_.lost_anomaly(element))

@@ -70,10 +70,10 @@ class ClusterMonitor:
         self._votes: dict[int, dict[str, set[str]]] = {}
         # The prefixes that leaders committed, indexed by whether the leader's own disk held the
         # entry at that time, and then by (term, voters in force).
-        self._leader_commits: tuple[dict[tuple[int, tuple[str, ...]], list[TermPrefix]], ...] = (
-            {},
-            {},
-        )
+        self._leader_commits: dict[bool, dict[tuple[int, tuple[str, ...]], list[TermPrefix]]] = {
+            False: {},
+            True: {},
+        }
         self._ahead_of_own_disk: set[TraceRef] = set()
         self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
         self._durable_terms: list[int] = []
@@ -259,7 +259,7 @@ class ClusterMonitor:
 
     def finish(self, gaps: TraceGaps, violations: Violations) -> None:
         """Run the checks that need all events, such as vote counts."""
-        for by_term in self._leader_commits:
+        for by_term in self._leader_commits.values():
             for (_, voters), records in by_term.items():
                 for record in records:
                     self._check_quorum(record, voters, gaps, violations)

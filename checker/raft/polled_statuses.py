@@ -77,8 +77,12 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
 
 def _may_have_led(before: Status, term: int) -> bool:
     """Return whether a node can have led a term before ``term`` since it showed ``before``."""
+    if before.term is None:
+        return False
+    # Only a candidate can still win its current term.
     is_candidate = "candidate" in (before.role or "")
-    return before.term is not None and before.term + (not is_candidate) < term
+    earliest_term = before.term if is_candidate else before.term + 1
+    return earliest_term < term
 
 
 def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:

@@ -406,7 +406,8 @@ def _verdict_without_anomaly(
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
     answered = int(np.count_nonzero(columns.outcome == OK))
     share = f"{answered:,} of {len(columns.index):,} transactions answered"
-    return conclude((), _count_observations(columns), f"{share}{summary and '; but '}{summary}")
+    note = f"{share}; but {summary}" if summary else share
+    return conclude((), _count_observations(columns), note)
 
 
 def _count_observations(columns: TxnColumns) -> Observations:

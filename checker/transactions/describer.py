@@ -106,11 +106,11 @@ class TxnDescriber:
         end = versions.index(up_to) + 3 if up_to in versions else len(versions)
         elements = [*first, *(columns.values[version] for version in versions[:end])]
         shown = [describe_value(element) for element in elements[-_LIST_SHOWN:]]
-        before, after = (
-            ["..."] if len(elements) > _LIST_SHOWN else [],
-            ["..."] if end < len(versions) else [],
-        )
-        return f"[{' '.join(before + shown + after)}]"
+        if len(elements) > _LIST_SHOWN:
+            shown.insert(0, "...")
+        if end < len(versions):
+            shown.append("...")
+        return f"[{' '.join(shown)}]"
 
     def initial(self, key: int) -> str:
         """Describe what a key held before all transactions: ``nil``, ``0``, ``[]``."""

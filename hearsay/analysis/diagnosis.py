@@ -171,9 +171,9 @@ def diagnose_by_messages(
             lost.read.invoked,
             arrived[0].departed,
         )
-        return Diagnosis(
-            f"{description}{stop and f', and was stopped in between ({stop})'}", (node,)
-        )
+        if stop:
+            description += f", and was stopped in between ({stop})"
+        return Diagnosis(description, (node,))
     # The rest of a long message may have had the element, and a late one may have brought it.
     if any(it.arrived and (it.is_truncated or it in sent) for it in received):
         return NO_DIAGNOSIS
@@ -184,10 +184,10 @@ def diagnose_by_messages(
         origins = [f"first {origins[0]}", f"last {origins[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
     reason = describe_active_faults(history.effective_faults, node, sent[-1].departed)
+    circumstance = f"; when it was last sent, {reason}" if reason else ""
     return Diagnosis(
         f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}),"
-        f" {dropped},"
-        f" and never sent again before that read{reason and f'; when it was last sent, {reason}'}",
+        f" {dropped}, and never sent again before that read{circumstance}",
         (*dict.fromkeys(it.source for it in sent), node),
     )
 

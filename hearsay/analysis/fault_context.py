@@ -38,7 +38,7 @@ def describe_restart_crash(
 ) -> str:
     """Name the fault that stopped ``node`` between its last known start and its death, or ""."""
     crash = describe_latest_fault(faults, Effect.ENDS_PROCESS, node, at_ns, since_ns=booted_ns)
-    return crash and f"{node} died while restarting after a fault ({crash})"
+    return f"{node} died while restarting after a fault ({crash})" if crash else ""
 
 
 def faults_on_node(

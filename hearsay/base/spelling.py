@@ -23,7 +23,8 @@ def suggest_choices(name: str, known: Iterable[str]) -> str:
     """Return the advice that follows "unknown field; " or the like."""
     names = tuple(known)
     suggestion = did_you_mean(name, names)
-    return f"{suggestion and f'{suggestion} If not, '}choose one of {', '.join(names)}"
+    choices = f"choose one of {', '.join(names)}"
+    return f"{suggestion} If not, {choices}" if suggestion else choices
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:

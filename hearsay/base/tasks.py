@@ -13,8 +13,13 @@ def spawn(coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     Left to itself, asyncio reports the error only when nobody refers to the task any more.
     """
     task = asyncio.get_running_loop().create_task(coroutine)
-    task.add_done_callback(lambda ended: ended.cancelled() or ended.result())
+    task.add_done_callback(_raise_if_failed)
     return task
+
+
+def _raise_if_failed(task: asyncio.Task[None]) -> None:
+    if not task.cancelled():
+        task.result()
 
 
 async def wait_all(coroutines: Iterable[Coroutine[Any, Any, object]]) -> None:

@@ -164,7 +164,8 @@ def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, sec
             return results.get(timeout=seconds / _HANG_SAMPLES)
         except Empty:
             frame = next((each for each in _stack(thread) if _is_user_code(each.f_code)), None)
-            previous, samples = frame, samples + 1 if frame is not None and frame is previous else 0
+            samples = samples + 1 if frame is not None and frame is previous else 0
+            previous = frame
     raise UserCodeFailed(f"{label} did not return within {seconds:g} s ({blocked_at(thread)})")
 
 

@@ -88,7 +88,10 @@ def _start_worker(job: dict[str, Any]) -> int:
     os.chown(GUEST_DIR, user, group)
     with suppress(KeyError):  # Java would look through the files of the host's own JVMs.
         _mount("tmpfs", f"/tmp/hsperfdata_{pwd.getpwuid(user).pw_name}", f"mode=755,uid={user}")  # noqa: S108
-    return os.fork() or _exec_worker(job)
+    pid = os.fork()
+    if pid == 0:
+        _exec_worker(job)
+    return pid
 
 
 def _exec_worker(job: dict[str, Any]) -> NoReturn:
@@ -128,8 +131,9 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
         return False
     for name, value in job["knobs"].items():
         (_MODULE_PARAMS / name).write_text(str(value))
-    now_ns, is_interrupted = 0, False
-    while _wait(worker, START_NS + min(now_ns := now_ns + _TICK_NS, job["until_ns"])):
+    now_ns = _TICK_NS
+    is_interrupted = False
+    while _wait(worker, START_NS + min(now_ns, job["until_ns"])):
         if now_ns >= job["until_ns"]:
             return True
         send_to_host("time", now_ns)
@@ -139,6 +143,7 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
             is_interrupted = True
             send_to_host("interrupted", now_ns)
             os.kill(worker, signal.SIGINT)
+        now_ns += _TICK_NS
     return False
 
 

@@ -99,7 +99,8 @@ class Pool(Generic[Item, Result]):
                 yield item, result  # Yield before taking an item: the caller may end ``items``.
                 self._replace_if_dead(worker)
                 is_throttled = self._dispatch(waiting)
-            is_throttled = is_throttled and self._dispatch(waiting)
+            if is_throttled:
+                is_throttled = self._dispatch(waiting)
             for worker in self._workers:
                 worker.kill_if_overdue()
             self._on_tick()
@@ -164,13 +165,15 @@ class _Worker(Generic[Item, Result]):
 
     def submit_next(self, items: Iterator[Item]) -> None:
         """Give this worker the next of ``items`` to work on, if any is left."""
-        for item in items:
-            self.item = item
-            self.connection.send(item)
-            self.busy = True
-            if self._timeout_s < math.inf:
-                self._is_overdue = deadline_after(self._timeout_s)
+        try:
+            item = next(items)
+        except StopIteration:
             return
+        self.item = item
+        self.connection.send(item)
+        self.busy = True
+        if self._timeout_s < math.inf:
+            self._is_overdue = deadline_after(self._timeout_s)
 
     def result(self) -> tuple[Item, Result]:
         """Wait for the worker's answer, and return (item, result).

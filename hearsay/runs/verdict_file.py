@@ -81,7 +81,8 @@ def describe_verdict(verdict: Verdict) -> str:
             return f"{holds or 'no violation found'}."
         case Invalid(anomalies=(first, *rest), more=more):
             others = f" ({len(rest) + more:,} more)" if rest else ""
-            return f"{verdict.loss and f'{verdict.loss}. '}{headline_of(first)}{others}"
+            loss = f"{verdict.loss}. " if verdict.loss else ""
+            return f"{loss}{headline_of(first)}{others}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):

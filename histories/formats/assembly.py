@@ -180,11 +180,9 @@ def _operations(
             process, left_by = invocation.process, None
             is_open = isinstance(outcome, Indeterminate)
             if part or (is_open and position != last_calls[process]):
-                process, left_by, next_process = (
-                    next_process,
-                    ProcessId(process) if is_open else None,
-                    next_process + 1,
-                )
+                left_by = ProcessId(process) if is_open else None
+                process = next_process
+                next_process += 1
             yield Op(
                 index=index,
                 process=ProcessId(process),

@@ -241,24 +241,28 @@ def _steps(micro: Sequence[MicroOp], answers: tuple[Value, ...] | None) -> str:
     for step in micro:
         match step:
             case Read(key=key):
-                steps.append(f"[:r {_edn_vector(key, next(reads, None))[1:]}")
+                steps.append(_step(":r", key, next(reads, None)))
             case Write(key=key, value=value):
-                steps.append(f"[:w {_edn_vector(key, value)[1:]}")
+                steps.append(_step(":w", key, value))
             case Append(key=key, element=element):
-                steps.append(f"[:append {_edn_vector(key, element)[1:]}")
+                steps.append(_step(":append", key, element))
             case Send(key=key, element=element):
                 offset = cast("int | None", next(reads, None))
                 sent = element if answers is None else (offset, element)
-                steps.append(f"[:send {_edn_vector(key, sent)[1:]}")
+                steps.append(_step(":send", key, sent))
             case Poll(key=key):
                 steps.append(_poll(key, next(reads, None)))
             case Commit(key=key, offset=committed):
-                steps.append(f"[:commit {_edn_vector(key, committed)[1:]}")
+                steps.append(_step(":commit", key, committed))
             case ListCommitted(key=key):
-                steps.append(f"[:list-committed {_edn_vector(key, next(reads, None))[1:]}")
+                steps.append(_step(":list-committed", key, next(reads, None)))
             case _:
                 assert_never(step)
     return f"[{' '.join(steps)}]"
+
+
+def _step(keyword: str, key: str, value: Value) -> str:
+    return f"[{keyword} {_edn_of(key)} {_edn_of(value)}]"
 
 
 def _poll(key: str, polled: Value) -> str:

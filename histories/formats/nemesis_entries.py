@@ -62,7 +62,8 @@ class _OpenFault:
 
     def is_ended_by(self, f: str) -> bool:
         name = self.start_entry.f
-        return f in _ENDED_BY.get(name, ()) or f == name.replace("start-", "stop-", 1) != name
+        is_its_stop = "start-" in name and f == name.replace("start-", "stop-", 1)
+        return is_its_stop or f in _ENDED_BY.get(name, ())
 
 
 def faults_of(

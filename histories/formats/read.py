@@ -133,11 +133,11 @@ def read_history(
     except MalformedHistory as error:
         # Any JSON begins like Jepsen's, and any table of numbers like notation.
         cause = error.__cause__
-        if (
-            cause.number == 0
-            if isinstance(cause, MalformedRecord)
-            else error.line == 1 and not error.field
-        ):
+        if isinstance(cause, MalformedRecord):
+            is_first_record = cause.number == 0
+        else:
+            is_first_record = error.line == 1 and not error.field
+        if is_first_record:
             location = Location(error.line or 1, error.column or 1)
             raise source.error_at(
                 error.problem + _OTHER_FORMATS_HINT, location, error.field

@@ -161,7 +161,8 @@ class Limit:
         if self.calls_max == 0:
             return EXHAUSTED, self
         step, inner = self.inner.next(context)
-        return step, Limit(self.calls_max - isinstance(step, Invoke), inner)
+        calls_left = self.calls_max - 1 if isinstance(step, Invoke) else self.calls_max
+        return step, Limit(calls_left, inner)
 
     def update(self, completion: Completion) -> Generator:
         return Limit(self.calls_max, self.inner.update(completion))

@@ -70,6 +70,11 @@ class LockKind(Enum):
     """One owner holds the lock at a time, and gets a larger token than all earlier owners."""
 
 
+_PERMITS: Final = LockKind.PERMITS.value
+_REENTRANT: Final = LockKind.REENTRANT.value
+_FENCED: Final = LockKind.FENCED.value
+
+
 def decide_keys(
     rows: Rows, lock: LockKind = LockKind.PERMITS, permits: int = 1
 ) -> list[Answer[PatternCounterexample]]:
@@ -255,7 +260,7 @@ def _check_owners(  # type: ignore[no-untyped-def]
         effect_time[i] = _NEVER
         if outcome[i] == FAILED:
             continue
-        if kind[i] < 0 or requested[i] < 1 or (lock != 0 and requested[i] != 1):
+        if kind[i] < 0 or requested[i] < 1 or (lock != _PERMITS and requested[i] != 1):
             return _UNSUPPORTED
         before = latest[owner[i]]
         if before >= 0:
@@ -279,11 +284,11 @@ def _check_owners(  # type: ignore[no-untyped-def]
             held[owner[i]] = depth - amount
             effect_time[i] = invoked[i]
             # For a reentrant lock, only the outermost acquisition and its release count.
-            delta[i] = -amount if lock != 1 else -int(depth == 1)
+            delta[i] = -amount if lock != _REENTRANT else -int(depth == 1)
         elif outcome[i] == OK:
             held[owner[i]] = depth + amount
             effect_time[i] = completed[i]
-            delta[i] = amount if lock != 1 else int(depth == 0)
+            delta[i] = amount if lock != _REENTRANT else int(depth == 0)
     return _VALID
 
 
@@ -312,7 +317,7 @@ def _check_permits(low, high, kind, token, lock, permits, culprits, effect_time,
             return _TOO_MANY_HOLDERS
     last, before = -1, -1
     for i in order:
-        if lock != 2 or kind[i] != _ACQUIRE:
+        if lock != _FENCED or kind[i] != _ACQUIRE:
             continue
         if token[i] == _NO_INTEGER:
             return _UNSUPPORTED

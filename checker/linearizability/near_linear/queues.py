@@ -199,17 +199,14 @@ def _assignment_fits(rows: Rows, key: int) -> bool:
     item_count = items.shape[1]
     culprits = np.empty(4, dtype=np.int64)
     times = (rows.invoked, rows.completed)
+    if _check_fifo(items, item_count, culprits) != VALID:
+        return False
+    unmatched = np.array(indeterminate_takes, np.int64)
+    _, vanished_count = _check_vanished(
+        items, item_count, unmatched, len(unmatched), rows.invoked, culprits
+    )
     return bool(
-        _check_fifo(items, item_count, culprits) == VALID
-        and _check_vanished(
-            items,
-            item_count,
-            np.array(indeterminate_takes, np.int64),
-            len(indeterminate_takes),
-            rows.invoked,
-            culprits,
-        )[1]
-        == 0
+        vanished_count == 0
         and empty_takes_fit(
             items, item_count, np.array(empty_takes, np.int64), len(empty_takes), *times, culprits
         )

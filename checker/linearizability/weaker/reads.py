@@ -197,8 +197,10 @@ def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) 
             if writes.value_seen(op) is None:
                 continue
             problem = rule(writes, op)
-            exempt_count += problem == EXEMPT and observes(op.call, op.outcome)
-            if problem:
+            if problem == EXEMPT:
+                if observes(op.call, op.outcome):
+                    exempt_count += 1
+            elif problem is not None:
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
     return conclude(

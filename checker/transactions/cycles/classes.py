@@ -80,7 +80,9 @@ class CycleClass:
         -1 means that the edge is forbidden. ``extras`` lists the further kinds of edges (process,
         realtime) that the cycle may use.
         """
-        table = np.full((len(self.transitions), SAME_KEY + self.per_key), -1, dtype=np.int64)
+        # ``shortest_cycle`` compares keys only if the table has the column ``SAME_KEY``.
+        column_count = SAME_KEY + 1 if self.per_key else SAME_KEY
+        table = np.full((len(self.transitions), column_count), -1, dtype=np.int64)
         for state, steps in enumerate(self.transitions):
             for kind, after in steps.items():
                 table[state, kind] = after

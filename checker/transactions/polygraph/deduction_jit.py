@@ -221,7 +221,9 @@ def deduce(
             y = position[writer[b]]
             added += not order[x, y]
             order[x, y] = 1
-            for at in range(reader_offset[a], reader_offset[a + 1] if ordered == ORDER_ALL else 0):
+            if ordered != ORDER_ALL:
+                continue
+            for at in range(reader_offset[a], reader_offset[a + 1]):
                 r = position[reader[at]]
                 if r >= 0 and r != y and not order[r, y + events - 1]:
                     order[r, y + events - 1] = 1

@@ -194,8 +194,9 @@ class ProofBuilder:
 
     def _add_client_edges(self, ignored_edges: tuple[int, ...]) -> None:
         columns = self._inferred.columns
-        for row in range(len(columns.index) if self._commit else 0):
-            self._add((row, 0), _Edge((row, 1), "", implies_visibility=False))
+        if self._commit:
+            for row in range(len(columns.index)):
+                self._add((row, 0), _Edge((row, 1), "", implies_visibility=False))
         for one, other in combinations(range(len(columns.index)), 2):
             if PROCESS not in ignored_edges and columns.process[one] == columns.session[other]:
                 reason = f"{_describe_order(one, other)} in process {columns.process[one]}"

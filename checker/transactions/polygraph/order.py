@@ -49,7 +49,10 @@ class IncrementalOrder:
         self._newest = _unset(2, nodes)
         self._seen = _unset(2, nodes)
         self._stamp = 0
-        self._queue, self._parent, self._label, self._txn_of = _unset(4, nodes)
+        self._queue = _unset(nodes)
+        self._parent = _unset(nodes)
+        self._label = _unset(nodes)
+        self._txn_of = _unset(nodes)
         self._txn_of[polygraph.begin] = self._txn_of[polygraph.commit] = np.arange(accesses.txns)
         self._current = _unset(int(accesses.key.max(initial=-1)) + 1)
         self._log = _unset(len(accesses.key), 3)

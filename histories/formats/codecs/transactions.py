@@ -95,7 +95,8 @@ class TxnCodec:
                 yield from (DecodedOp(txn, Failed("answered false")), ANSWERED_FALSE)
             elif writes or not txn.micro:
                 yield DecodedOp(Txn(txn.key, writes), Ok())
-                yield from ([UNREPORTED_READS] if writes != txn.micro else [])
+                if writes != txn.micro:
+                    yield UNREPORTED_READS
             else:
                 yield DecodedOp(txn, Indeterminate("the answer does not say what was read"))
             return

@@ -62,6 +62,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Window,
 )
 from hearsay.checker.linearizability.search.compiled.rows import (
+    NO_ROOM,
     append_to_trail,
     bit_of,
     copy,
@@ -172,10 +173,12 @@ def _invoke(
         if traced and memory.trail_op.size - scalars[TRAILS] < scalars[FRONTIER_SIZE]:
             return TRAILS_FULL
         # Look for missing steps before changing anything, as this call is then repeated.
-        for i in range(scalars[FRONTIER_SIZE] if mode == TABLE else 0):
-            memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[i, 0], kind)
-            if scalars[MISSES]:
-                return STEPS_MISSING
+        if mode == TABLE:
+            for i in range(scalars[FRONTIER_SIZE]):
+                # The result is never read: the call only records a miss.
+                memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[i, 0], kind)
+                if scalars[MISSES]:
+                    return STEPS_MISSING
     _add_in_flight(mode, problem, window, op)
     if not observer:
         return FINISHED
@@ -240,7 +243,7 @@ def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> boo
         if flag == GOAL:
             row[1 + (slot >> 6)] &= ~bit_of(slot)
         i = insert(window, memory, row, flag, words)
-        if i == -2:
+        if i == NO_ROOM:
             return False
         if i >= 0:
             memory.pool_trail[i] = memory.frontier_trail[scalars[SEEDED]]

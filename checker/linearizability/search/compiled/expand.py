@@ -13,6 +13,8 @@ from hearsay.checker.jit.decorators import noalloc_inner_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     GOAL,
+    LANE_BITS,
+    LANE_MEMBERS_MAX,
     MUTATORS,
     PENDING,
     REGISTER,
@@ -23,6 +25,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Window,
 )
 from hearsay.checker.linearizability.search.compiled.rows import (
+    NO_ROOM,
     append_to_trail,
     bit_of,
     copy,
@@ -98,7 +101,10 @@ def _has_pending_write(problem: Problem, window: Window, row: Int64s, value: int
     for lane in range(window.lane_op.size):
         op = window.lane_op[lane]
         if op >= 0 and problem.put[problem.kind[op]] == value:
-            used = row[1 + 2 * words + (lane >> 2)] >> np.int64(16 * (lane & 3)) & 0x7FFF
+            used = (
+                row[1 + 2 * words + (lane >> 2)] >> np.int64(LANE_BITS * (lane & 3))
+                & LANE_MEMBERS_MAX
+            )
             if used < window.lane_count[lane]:
                 return True
     return False
@@ -222,7 +228,7 @@ def _add_successor(
         trail = _extend_trail(window, memory, trail, np.int64(1), memory.pool[source], hidden)
         trail = append_to_trail(memory, trail, op)
         memory.pool_trail[i] = _extend_trail(window, memory, trail, 1 + words, before, settled)
-    return i != -2
+    return i != NO_ROOM
 
 
 @noalloc_inner_jit
@@ -306,8 +312,8 @@ def _expand_lanes(
         if op < 0:
             continue
         lane_word = 1 + 2 * words + (lane >> 2)
-        shift = np.int64(16 * (lane & 3))
-        used = memory.pool[i, lane_word] >> shift & 0x7FFF
+        shift = np.int64(LANE_BITS * (lane & 3))
+        used = memory.pool[i, lane_word] >> shift & LANE_MEMBERS_MAX
         before = np.int64(problem.predecessor[op])
         if used >= window.lane_count[lane] or (
             before >= 0 and not is_linearized(problem, window, before, memory.pool[i])

@@ -27,6 +27,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     GOALS,
     IN_EXPANSION,
     LANE_BITS,
+    LANE_MEMBERS_MAX,
     LOOKUP,
     MISSES,
     POOL_SIZE,
@@ -40,6 +41,8 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 )
 from hearsay.histories.columns import Int32s, Int64s
 
+NO_ROOM: Final = -2
+"""The result of ``insert`` if the pool is full."""
 _BLOCKED: Final = -1
 """The result of ``step`` if the op's answer does not fit the state."""
 _MISSING: Final = -2
@@ -161,7 +164,9 @@ def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) 
     for lane in range(slack.size):
         word = 1 + 2 * words + (lane >> 2)
         shift = np.int64(LANE_BITS * (lane & 3))
-        excess = (better[word] >> shift & 0x7FFF) - (worse[word] >> shift & 0x7FFF)
+        used_by_better = better[word] >> shift & LANE_MEMBERS_MAX
+        used_by_worse = worse[word] >> shift & LANE_MEMBERS_MAX
+        excess = used_by_better - used_by_worse
         writer = window.lane_writer[lane]
         if excess > 0 and writer < 0:
             return False
@@ -178,7 +183,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
     Configurations that ``row`` makes redundant are marked ``DOMINATED``. Return the new index in
-    the pool, -1 if ``row`` is itself redundant, or -2 if the pool is full.
+    the pool, -1 if ``row`` is itself redundant, or ``NO_ROOM`` if the pool is full.
 
     Args:
         flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PASSED``.
@@ -194,7 +199,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
             return -1
         i = memory.pool_next[i]
     if scalars[POOL_SIZE] == pool.shape[0]:
-        return -2
+        return NO_ROOM
     i = first
     while i != -1:
         same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
