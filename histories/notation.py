@@ -67,6 +67,9 @@ TimeFormatter: TypeAlias = Callable[[Nanos], str]
 ValueFormatter: TypeAlias = Callable[[object], str]
 """A function that prints a value, in full or abridged."""
 
+ANSWER_ARROW: Final = "->"
+"""The token of the notation that precedes the values of an answer."""
+
 _LOGICAL_TIME_MAX: Final = 10_000
 _LOGICAL_TIME_PER_OP: Final = 20
 """A threshold for guessing whether a history's times are nanoseconds or just 0, 1, 2, ...
@@ -172,7 +175,7 @@ def _describe_answers(call: Call, values: tuple[Value, ...], describe: ValueForm
         swapped = strict_equal(values[0], call.expected)
         return "swapped" if swapped else f"saw {describe_value(values[0])}"
     if values:
-        return f"-> {' | '.join(map(describe, values))}"
+        return f"{ANSWER_ARROW} {' | '.join(map(describe, values))}"
     return "nothing" if isinstance(call, Dequeue) else "ok"
 
 
@@ -195,7 +198,7 @@ def describe_op(
     """
     format_time = format_time or time_formatter_for([op])
     outcome = describe_outcome(op.call, op.outcome, describe)
-    separator = " " if outcome.startswith("->") else ": "
+    separator = " " if outcome.startswith(ANSWER_ARROW) else ": "
     what = ""
     if format_time is event_number:
         what = "events "

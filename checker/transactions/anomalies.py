@@ -368,17 +368,26 @@ class _ReadFindings:
 
     def _describe_read(self, m: int, up_to: int | None = None) -> str:
         key = self._describer.key(int(self._columns.key[m]))
-        return f"T1 read {key} -> {self._describer.describe_read(m, up_to)}"
+        return f"read {key} -> {self._describer.describe_read(m, up_to)}"
 
     def _seen(self, m: int) -> list[int]:
         return [int(v) for v in self._columns.seen[slice(*self._columns.seen_offset[m : m + 2])]]
 
     def _finding(
-        self, m: int, kind: str, rows: tuple[int, ...], description: str, *versions: int
+        self,
+        m: int,
+        kind: str,
+        rows: tuple[int, ...],
+        action: str,
+        *versions: int,
+        other_action: str = "",
     ) -> Finding:
-        headline = f"{self._describer.processes(rows[0])}{description.removeprefix('T1')}"
+        """Return a finding; the actions follow the names of ``rows[0]`` and ``rows[1]``."""
+        description = f"T1 {action}"
+        headline = f"{self._describer.processes(rows[0])} {action}"
         if len(rows) > 1:
-            headline = headline.replace(" but T2", f" but {self._describer.processes(rows[1])}", 1)
+            description += f", but T2{other_action}"
+            headline += f", but {self._describer.processes(rows[1])}{other_action}"
         keys = {int(self._columns.key[m])}
         return Finding(
             kind=kind,
@@ -397,8 +406,8 @@ class _ReadFindings:
             reason = (
                 f"it began as {self._describer.initial(int(self._columns.key[m]))}, and {reason}"
             )
-        description = f"{self._describe_read(m, version)}, but {reason}"
-        return self._finding(m, "garbage-read", (self._row(m),), description, version)
+        action = f"{self._describe_read(m, version)}, but {reason}"
+        return self._finding(m, "garbage-read", (self._row(m),), action, version)
 
     def explain_aborted(self, m: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
@@ -411,10 +420,9 @@ class _ReadFindings:
             m,
             "G1a",
             (self._row(m), row),
-            f"{self._describe_read(m, version)}, but T2,"
-            f" which wrote {self._describer.value(version)}, "
-            f"had failed",
+            self._describe_read(m, version),
             version,
+            other_action=f", which wrote {self._describer.value(version)}, had failed",
         )
 
     def explain_intermediate(self, m: int) -> Finding:
@@ -425,8 +433,9 @@ class _ReadFindings:
             m,
             "G1b",
             (self._row(m), row),
-            f"{self._describe_read(m)}, but T2, which wrote {self._describer.value(version)}, "
-            f"went on to write {final}",
+            self._describe_read(m),
+            other_action=f", which wrote {self._describer.value(version)},"
+            f" went on to write {final}",
         )
 
     def explain_internal(self, m: int) -> Finding:
@@ -466,13 +475,12 @@ class _ReadFindings:
             m,
             "incompatible-order",
             (self._row(m), self._row(other)),
-            f"{self._describe_read(m, one)},"
-            f" but T2 read {self._describer.describe_read(other, two)}:"
-            " the two lists "
-            f"first differ at position {position}, with {self._describer.value(one)} and"
-            f" {self._describer.value(two)}",
+            self._describe_read(m, one),
             one,
             two,
+            other_action=f" read {self._describer.describe_read(other, two)}: the two lists"
+            f" first differ at position {position}, with {self._describer.value(one)} and"
+            f" {self._describer.value(two)}",
         )
 
     def explain_disordered(self, m: int) -> Finding:
@@ -488,10 +496,11 @@ class _ReadFindings:
             m,
             "incompatible-order",
             (row, self._row(other)),
-            f"T1 appended {one} to {self._describer.key(key)} and then {two}, but T2 read "
-            f"{self._describer.describe_read(other, later)}: {two} {wrong} {one}",
+            f"appended {one} to {self._describer.key(key)} and then {two}",
             earlier,
             later,
+            other_action=f" read {self._describer.describe_read(other, later)}:"
+            f" {two} {wrong} {one}",
         )
 
     def duplicates(self) -> Iterator[Finding]:

@@ -407,7 +407,8 @@ def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
                 for name, setting in settings.items():
                     yield option, f"{name}={setting}"
             case value:
-                yield option, option.format_value(value) + ("ms" if option.unit == " ms" else "")
+                suffix = "ms" if option.parser is MILLISECONDS else ""
+                yield option, option.format_value(value) + suffix
 
 
 def as_arguments(given: GivenOptions) -> Iterator[str]:

@@ -60,6 +60,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
+    ANSWER_ARROW,
     TimeFormatter,
     describe_call,
     describe_key,
@@ -73,7 +74,6 @@ from hearsay.histories.values import value_key
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
 
-_IMPOSSIBLE: Final = "Impossible answer"
 _DEAD_ENDS_SHOWN: Final = 10
 _READABLE_OPS_MAX: Final = 12
 _TAIL_SHOWN: Final = 5
@@ -263,7 +263,7 @@ def _anomaly(
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
         explanation=f"key {name}: {explanation.description}",
         headline=f"{explanation.title} on {name}: {explanation.brief}" if explanation.title else "",
-        why=explanation.description if explanation.title == _IMPOSSIBLE else "",
+        why=explanation.description if explanation.is_generic else "",
         details=details,
         culprit=culprit.index,
         order=order,
@@ -347,7 +347,7 @@ def _describe_dead_end(end: DeadEnd) -> str:
 def _describe_briefly(op: Op) -> str:
     is_answered = isinstance(op.outcome, Ok)
     outcome = describe_outcome(op.call, op.outcome, abridge) if is_answered else "assumed"
-    separator = " " if outcome.startswith("->") else ": "
+    separator = " " if outcome.startswith(ANSWER_ARROW) else ": "
     return f"{op.process}: {describe_call(op.call)}{separator}{outcome}"
 
 
@@ -396,7 +396,8 @@ class _Explainer:
             if isinstance(model, CasRegister)
             else symptoms.impossible_symptom(op)
         )
-        return Explanation(symptom, description, _IMPOSSIBLE, OpDescriber(self.clock).action(op))
+        brief = OpDescriber(self.clock).action(op)
+        return Explanation(symptom, description, "Impossible answer", brief, is_generic=True)
 
     def _explain_by_pattern(self, model: Model[State]) -> Explanation | None:
         """Explain the violation with the reason that the model's near-linear algorithm gives.

@@ -44,6 +44,7 @@ class Explanation(NamedTuple):
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
+        is_generic: True if the headline only names the answer, and not why it is impossible.
     """
 
     symptom: str
@@ -52,6 +53,7 @@ class Explanation(NamedTuple):
     brief: str = ""
     failed: tuple[Op, ...] = ()
     elements: tuple[str, ...] = ()
+    is_generic: bool = False
 
 
 @dataclass(frozen=True, slots=True)

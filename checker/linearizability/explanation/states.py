@@ -33,6 +33,7 @@ from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.formatting import format_count, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
+    ANSWER_ARROW,
     describe_call,
     describe_key,
     describe_outcome,
@@ -182,12 +183,11 @@ def _truncate_dead_end(end: DeadEnd) -> DeadEnd:
 
 
 def _describe_briefly(op: Op) -> str:
-    outcome = (
-        describe_outcome(op.call, op.outcome, abridge)
-        if isinstance(op.outcome, Ok)
-        else "(of unknown outcome)"
-    )
-    answer = f" {outcome}" if outcome.startswith(("->", "(")) else ""
+    if isinstance(op.outcome, Ok):
+        outcome = describe_outcome(op.call, op.outcome, abridge)
+        answer = f" {outcome}" if outcome.startswith(ANSWER_ARROW) else ""
+    else:
+        answer = " (of unknown outcome)"
     return _truncate(f"process {op.process}'s {describe_call(op.call)}{answer}")
 
 

@@ -64,7 +64,7 @@ class _Refutation(NamedTuple):
     that read A. "A before B" would turn that path into a cycle.
 
     Attributes:
-        path: One phrase for each edge of the path, such as "T3 read y from T2". It is empty if no
+        path: The edges of the path that have a reason to print (``_Edge.why``). It is empty if no
             path is needed: a read of a list shows B first, or B is the initial state.
         reader: The reader of A at which the path ends, or -1 if it ends at A's writer.
         premises: The orders of other writes that were deduced earlier and that the path uses, as
@@ -72,7 +72,7 @@ class _Refutation(NamedTuple):
         cycle: The steps of the cycle.
     """
 
-    path: tuple[str, ...] = ()
+    path: tuple[_Edge, ...] = ()
     reader: int = -1
     premises: frozenset[int] = frozenset()
     cycle: tuple[Step, ...] = ()
@@ -234,7 +234,7 @@ class ProofBuilder:
             return None
         reader, closing, path = min(found, key=lambda each: len(each[2]))
         return _Refutation(
-            tuple(dict.fromkeys(edge.why for edge in path if edge.why)),
+            tuple(edge for edge in path if edge.why),
             reader,
             frozenset().union(*(edge.premises for edge in path)),
             (closing, *(edge.step for edge in path if edge.step is not None)),
@@ -283,7 +283,7 @@ class ProofBuilder:
         """
         order = _describe_order(first.writer, second.writer)
         premises = refutation.premises
-        if refutation.path not in ((), (order,)):
+        if refutation.path and not _is_restatement(first, second, refutation):
             premises = frozenset([len(self._conclusions)])
             self._conclusions.append(_Conclusion(first, second, refutation))
         step = _step(first.writer, second.writer, WW, first.key)
@@ -313,8 +313,7 @@ class ProofBuilder:
         conclusions = [self._conclusions[number] for number in sorted(needed)]
         for first, second, refutation in conclusions:
             yield _with_reason(
-                _describe_order(first.writer, second.writer),
-                self._why_before(first, second, refutation),
+                first, second, refutation, self._why_before(first, second, refutation)
             )
         reasons = (*(each.refutation for each in conclusions), one, other)
         self.alternatives = tuple(reason.cycle for reason in (one, other) if reason.cycle)
@@ -342,18 +341,18 @@ class ProofBuilder:
             yield f"If {opposite}: {self._reason(second, first, other)}"
             return
         # Give no reason if ``first`` is the initial state, or if it would only repeat ``order``.
-        if first.version >= 0 and other.path != (order,):
+        if first.version >= 0 and not _is_restatement(first, second, other):
             how = (
                 self._why_before(first, second, other)
                 if other.path
                 else "as the reads of the list show"
             )
-            yield _with_reason(order, how)
+            yield _with_reason(first, second, other, how)
         if one.reader >= 0:
             yield self._describe_path(second, one)
             yield f"But {_name(one.reader)} {self._describe_miss(first, second)}"
         else:
-            yield f"But {_with_reason(opposite, self._describe_path(second, one))}"
+            yield f"But {_with_reason(second, first, one, self._describe_path(second, one))}"
 
     def _why_before(self, first: _Write, second: _Write, refutation: _Refutation) -> str:
         """Say why ``first`` was written before ``second``, as an intermediate step of a proof."""
@@ -378,7 +377,7 @@ class ProofBuilder:
         ``second.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is left
         out.
         """
-        path_text = join_names(refutation.path)
+        path_text = join_names(tuple(dict.fromkeys(edge.why for edge in refutation.path)))
         if refutation.reader >= 0:
             path_text += f", so {_name(refutation.reader)} must see {_name(second.writer)}'s writes"
         return path_text
@@ -399,9 +398,21 @@ class ProofBuilder:
         )
 
 
-def _with_reason(order: str, reason: str) -> str:
+def _is_restatement(first: _Write, second: _Write, refutation: _Refutation) -> bool:
+    """Return whether the path is just an earlier conclusion about the same two writers."""
+    return len(refutation.path) == 1 and _links(refutation.path[0], first, second, WW)
+
+
+def _links(edge: _Edge, first: _Write, second: _Write, kind: int) -> bool:
+    step = edge.step
+    return step is not None and step == _step(first.writer, second.writer, kind, step.key)
+
+
+def _with_reason(first: _Write, second: _Write, refutation: _Refutation, reason: str) -> str:
     """Join a claim such as "T1 precedes T2" and its reason, unless the reason restates it."""
-    return reason if reason.startswith(f"{order} in ") else f"{order}: {reason}"
+    if refutation.path and _links(refutation.path[0], first, second, PROCESS):
+        return reason
+    return f"{_describe_order(first.writer, second.writer)}: {reason}"
 
 
 def _describe_order(one: int, other: int) -> str:
