@@ -89,9 +89,8 @@ async def inject(
         case LinkFault():
             hit, links = fault.choose_links(view)
             effects = [await fault.inject(links, controls)]
-            effects += (
-                [Evidence(outage.describe_lost_majority(hit.nodes, view))] if fault.silences else []
-            )
+            if fault.silences:
+                effects.append(Evidence(outage.describe_lost_majority(hit.nodes, view)))
         case NodeFault():
             target = outage.choose(fault, view)
             nodes, evidence = await _inject_node_fault(fault, target.nodes, controls)

@@ -166,11 +166,12 @@ def _fill_with_follow_ups(
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
     """
     steps: list[TimedFault] = []
-    last_ns = max(last_ns, sum(windows[-1]))
+    ends_ns = [start_ns + length_ns for start_ns, length_ns in windows]
+    last_ns = max(last_ns, ends_ns[-1])
     delay_ns = 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
-        end_ns = sum(windows[min(number + 1, len(windows) - 1)])
+        end_ns = ends_ns[min(number + 1, len(windows) - 1)]
         if end_ns == at_ns + duration_ns:  # The last window is shared.
             duration_ns = _floor_to_ms(duration_ns // 4)
         first = steps_of(next(forms), at_ns + delay_ns, duration_ns)

@@ -68,7 +68,9 @@ class Files:
     def tolerated(self) -> Sequence[str]:
         """Return the variants of "damage" that the system survives."""
         given = self.tolerates_damage
-        return DAMAGES * given if isinstance(given, bool) else given
+        if isinstance(given, bool):
+            return DAMAGES if given else ()
+        return given
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -262,7 +262,8 @@ class Coordinator:
             if self.findings.add(record):
                 self._directory.append(record)
                 self._update_estimates(record)
-                self._failure_count += isinstance(record, TaskResult) and record.has_failed
+                if isinstance(record, TaskResult) and record.has_failed:
+                    self._failure_count += 1
                 self._watcher.on_record(record)
                 if isinstance(record, TaskResult):
                     self._record_startup(record)

@@ -136,8 +136,8 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
         known=spec.known and os.path.normpath(path.parent / spec.known),
         matrix=tuple(_resolve_paths(matrix, path.parent) for matrix in spec.matrix),
     )
-    for field, problem in _spec_errors(spec):
-        raise file.error_at(field, problem)
+    if (first_error := next(_spec_errors(spec), None)) is not None:
+        raise file.error_at(*first_error)
     has_live = any(matrix.world == "live" for matrix in spec.matrix)
     # Simulated runs lack some options.  Those are an error only if no run would have them.
     shared = {
@@ -412,7 +412,8 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
         yield ("matrix",), "is missing, so there is nothing to run"
     for name in CampaignBudget.__struct_fields__:
         value = getattr(spec.budget, name)
-        if value is not None and value < (name not in {"shrink_seconds", "groups", "reruns"}):
+        minimum = 0 if name in {"shrink_seconds", "groups", "reruns"} else 1
+        if value is not None and value < minimum:
             yield ("budget", name), f"{value:g} is too small"
         elif value and (problem := LIMITS["budget" if "second" in name else "runs"].problem(value)):
             yield ("budget", name), problem

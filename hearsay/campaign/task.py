@@ -128,5 +128,8 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
         key=lambda task: not task.given_options.get("faults"),
     )
     fills_time = any(task.live and task.is_extra and not task.is_random for task in tasks)
-    chosen = (task for task in reversed(order) if task.is_random or (task.live and fills_time))
-    return set({task.choices_index: task.number for task in chosen}.values())
+    first: dict[int | None, int] = {}
+    for task in order:
+        if task.is_random or (task.live and fills_time):
+            first.setdefault(task.choices_index, task.number)
+    return set(first.values())

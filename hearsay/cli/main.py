@@ -18,8 +18,8 @@ import typer
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.jit_cache import pre_compile_hooks, use_jit_cache
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
-from hearsay.cli.init_ci import commands as beginning
-from hearsay.cli.inspecting import commands as looking
+from hearsay.cli.init_ci import commands as init_commands
+from hearsay.cli.inspecting import commands as inspect_commands
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
 from hearsay.cli.running import commands as running
 from hearsay.cli.streams import ignore_broken_pipes, redirect_to_devnull
@@ -48,9 +48,9 @@ app = typer.Typer(
     rich_markup_mode=None,
     pretty_exceptions_enable=False,
 )
-app.add_typer(beginning.app)
+app.add_typer(init_commands.app)
 app.add_typer(running.app)
-app.add_typer(looking.app)
+app.add_typer(inspect_commands.app)
 for entry in SYSTEMS.values():
     if entry.commands:
         app.add_typer(resolve_name(entry.commands))

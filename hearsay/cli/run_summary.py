@@ -38,15 +38,24 @@ def print_run_summary(
     warnings = [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
         counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
-        warnings[:0] = ineffective_fault_lines(run.events)
+        warnings = [*ineffective_fault_lines(run.events), *warnings]
     message, style = style_verdict(verdict, verdict_message(verdict), run.options.bug)
     proof = failure_lines(run.verdicts, run.history, f"hearsay explain {path}")
     unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
     footer = run.report_lines()
-    footer += [f"log     hearsay log {path}"] if isinstance(verdict, Invalid) and run.path else []
-    footer += [] if isinstance(verdict, Valid) else [f"repeat  {run.command}"]
-    parts = (counts, ""), (warnings, "yellow"), ([message], style), (proof, ""), (unsaved, "yellow")
-    for lines, colour in (*parts, (footer, ""), (extra_lines, "")):
+    if isinstance(verdict, Invalid) and run.path:
+        footer.append(f"log     hearsay log {path}")
+    if not isinstance(verdict, Valid):
+        footer.append(f"repeat  {run.command}")
+    for lines, colour in (
+        (counts, ""),
+        (warnings, "yellow"),
+        ([message], style),
+        (proof, ""),
+        (unsaved, "yellow"),
+        (footer, ""),
+        (extra_lines, ""),
+    ):
         for line in lines:
             console.print(line, style=colour)
     if run.incomplete is not None:

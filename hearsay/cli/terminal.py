@@ -24,10 +24,6 @@ from hearsay.report.wrapping import wrap
 NON_TTY_WIDTH: Final = 1_000
 """The width of a console that writes to a file or pipe, and wraps nothing."""
 
-_WIDTH_OF_SCREENS: Final = 120
-_WIDTH_MIN: Final = 60
-"""Summaries are laid out for at least this many columns, and wrap in a narrower terminal."""
-
 
 class Terminal(Console):
     """A rich console that wraps between words, escapes control characters and ignores markup.

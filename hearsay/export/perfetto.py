@@ -58,14 +58,13 @@ def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Ite
 def _events(
     history: History, traces: Mapping[str, Sequence[NodeEvent]]
 ) -> Iterator[dict[str, Json]]:
-    end_ns = max(
+    times_ns = (
         *(op.invoked for op in history.ops),
         *(op.completed for op in history.ops if op.completed != FOREVER),
         *(fault.ended for fault in history.faults),
         *(events[-1].at for events in traces.values() if events),
-        0,
-        0,
     )
+    end_ns = max((0, *times_ns))
     names = {CLIENTS_PID: "clients", FAULTS_PID: "faults"}
     nodes = sorted(traces, key=natural_key)
     names |= dict(enumerate(nodes, FIRST_NODE_PID))

@@ -37,11 +37,12 @@ def write_parquet(history: History, path: Path) -> None:
     except ImportError as error:
         raise BadInput("--to parquet: needs pyarrow; install it: pip install pyarrow") from error
     types = {bool: "bool", int: "int64", float: "double", str: "string", bytes: "binary"}
-    arrays = {
-        name: pyarrow.array(cells if kind else list(map(_as_text, cells)), type=kind or "string")
-        for name, cells in _columns(history).items()
-        for kind in [types.get(column_type(name, cells))]
-    }
+    arrays = {}
+    for name, cells in _columns(history).items():
+        if kind := types.get(column_type(name, cells)):
+            arrays[name] = pyarrow.array(cells, type=kind)
+        else:
+            arrays[name] = pyarrow.array(list(map(_as_text, cells)), type="string")
     parquet.write_table(pyarrow.table(arrays), path)
 
 

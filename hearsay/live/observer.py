@@ -35,8 +35,8 @@ class Observer:
         self._running: frozenset[str] = frozenset()
         self._log_bytes: dict[str, int] = {}
         self._leader = ""
-        self._never_named_leader: bool | None = None
-        """True if the system's ``leader`` was asked, always in vain."""
+        self._has_polled_leader = False
+        self._has_seen_leader = False
 
     @asynccontextmanager
     async def watching_nodes(self) -> AsyncIterator[None]:
@@ -75,8 +75,11 @@ class Observer:
         if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
             notify(system.polling.leader() or "")
             return
-        notify(leader := await system.guarded.presumed_leader(system.nodes.all))
-        self._never_named_leader = not leader and self._never_named_leader is not False
+        leader = await system.guarded.presumed_leader(system.nodes.all)
+        notify(leader)
+        self._has_polled_leader = True
+        if leader:
+            self._has_seen_leader = True
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))
@@ -85,7 +88,7 @@ class Observer:
         """Say which of the system's methods never gave a useful answer."""
         for text in self._system.polling.warnings():
             yield Note(time=self._now(), text=text, topic="polls")
-        if self._never_named_leader:
+        if self._has_polled_leader and not self._has_seen_leader:
             yield Note(time=self._now(), text="leader() never named a node", topic="leader")
 
     def _write(self, *observations: Observation) -> None:

@@ -244,7 +244,8 @@ class LiveSystem:
         asks all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
         nodes = self._views.of_client(process, self.nodes.all)
-        serves = nodes.__contains__ if self.guarded.system.clients.smart else self.nodes.is_serving
+        # A smart client is called even while its node is down.
+        serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
         choose = self._node_selector(self._client_nodes or self.names, node_index)
         return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
 

@@ -120,10 +120,12 @@ def _observed_incarnations(
     """Yield the start and the end of each process; ``died`` and ``kills`` say why it ended."""
     times = [it.time for it in observations if isinstance(it, Up | Down) and it.node == node]
     for index in range(0, len(times), 2):
-        start, end, restart = (*times[index : index + 3], FOREVER, FOREVER)[:3]
+        start = times[index]
+        end = times[index + 1] if index + 1 < len(times) else FOREVER
+        restart = times[index + 2] if index + 2 < len(times) else FOREVER
         reasons = [death.reason for death in died if death.reason and start <= death.at < restart]
         reasons += [fault.kind for fault in kills if end <= fault.ended and fault.began < restart]
-        reason = (*reasons, "its process ended")[0]
+        reason = reasons[0] if reasons else "its process ended"
         yield start, None if end == FOREVER else ProcessExit(node=node, at=end, reason=reason)
 
 

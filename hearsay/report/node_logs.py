@@ -198,7 +198,10 @@ def _nearest_first(chunks: Sequence[_Chunk], times_ns: Sequence[int]) -> list[_C
 def _line_ranges(data: mmap.mmap, chunk: _Chunk) -> Iterator[tuple[int, int]]:
     """Yield the offsets of the first byte of each line, and of the byte after its last."""
     limit = min(chunk.end, len(data))
-    begin = chunk.begin and (data.find(b"\n", chunk.begin - 1, limit) + 1 or limit)
+    begin = chunk.begin
+    if begin > 0:  # Skip the rest of a line that began in an earlier chunk.
+        newline = data.find(b"\n", begin - 1, limit)
+        begin = limit if newline < 0 else newline + 1
     while begin < limit:
         end = data.find(b"\n", begin)
         end = len(data) if end < 0 else end

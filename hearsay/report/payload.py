@@ -307,25 +307,27 @@ def faults_payload(faults: Sequence[FaultWindow], end_ns: int) -> list[dict[str,
     ``cuts`` are the links that a fault names.  If it ``degrades``, they are not cut but suffer
     that; and if it names none, all links of its nodes do.
     """
-    return [
-        {
-            "number": number,
-            "kind": shorten(fault.kind),
-            "nodes": [shorten(node) for node in sorted(fault.nodes, key=natural_key)],
-            "detail": shorten(fault.detail),
-            "meaning": describe_partition(cuts)
-            if cuts and not degradation
-            else _fault_summary(fault.kind),
-            "began": int(fault.began),
-            "ended": min(int(fault.ended), end_ns),
-            "cuts": [[link.source, link.target] for link in cuts],
-            "degrades": shorten(degradation),
-            "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
-            "colour": _colour_of(fault.kind, cuts=bool(cuts) and not degradation),
-        }
-        for number, fault in number_faults(faults)
-        for cuts, degradation in [([Link(*cut) for cut in fault.cuts], _degradation(fault))]
-    ]
+    return [_fault_payload(number, fault, end_ns) for number, fault in number_faults(faults)]
+
+
+def _fault_payload(number: int, fault: FaultWindow, end_ns: int) -> dict[str, Json]:
+    cuts = [Link(*cut) for cut in fault.cuts]
+    degradation = _degradation(fault)
+    return {
+        "number": number,
+        "kind": shorten(fault.kind),
+        "nodes": [shorten(node) for node in sorted(fault.nodes, key=natural_key)],
+        "detail": shorten(fault.detail),
+        "meaning": describe_partition(cuts)
+        if cuts and not degradation
+        else _fault_summary(fault.kind),
+        "began": int(fault.began),
+        "ended": min(int(fault.ended), end_ns),
+        "cuts": [[link.source, link.target] for link in cuts],
+        "degrades": shorten(degradation),
+        "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
+        "colour": _colour_of(fault.kind, cuts=bool(cuts) and not degradation),
+    }
 
 
 def cluster_payload(

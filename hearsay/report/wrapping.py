@@ -54,7 +54,8 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
         follows_label = not consumed or (label is not None and start == label.end())
         fits = cell_len(rows[-1] + gap) + needed <= width
         # A label stays with a command, and with what is too long for any row.
-        if fits or not consumed or (follows_label and not width >= needed == cell_len(token)):
+        stays_with_label = needed != cell_len(token) or needed > width
+        if fits or not consumed or (follows_label and stays_with_label):
             rows[-1] += gap + token
         else:
             rows[-1] += suffix

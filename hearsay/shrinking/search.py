@@ -221,9 +221,11 @@ class LiveSearch:
         )
 
     def _next_reduction(self, base: _SearchNode) -> Reduction | None:
-        rate = max(1, base.counts.failures) / (
-            base.counts.completed + 2 - bool(base.counts.failures)
-        )
+        # One extra pass keeps the rate below 1.  If no trial has failed, the original run counts.
+        if base.counts.failures:
+            rate = base.counts.failures / (base.counts.completed + 1)
+        else:
+            rate = 1 / (base.counts.completed + 2)
         tries = min(TRIES_MAX, math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate)))
         costs = {}
         for rank, (reduction, variants) in enumerate(base.reductions.items()):
@@ -232,7 +234,7 @@ class LiveSearch:
                 # A needless fault stays for good if dropping just that one is given up by bad luck.
                 # And perhaps only one of the move's forms can fail, so each gets its own tries.
                 is_last_chance = len(variants[0].steps) == len(base.faults) - 1
-                limit = tries * (1 + is_last_chance * len(variants))
+                limit = tries * (1 + len(variants)) if is_last_chance else tries
                 penalty = _superset_misses(base, reduction)
             elif variants[0].severity < base.candidate.severity:
                 limit, penalty = 2 * tries, 0  # As for the last chance to drop a fault.

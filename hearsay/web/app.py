@@ -24,7 +24,7 @@ from starlette.routing import Route
 from hearsay.base.errors import BadInput
 from hearsay.campaign.summary import Summary, read_summary
 from hearsay.nemesis.kinds import FAULT_KINDS
-from hearsay.runs.index import VERDICTS, RunFilter, RunIndex, RunSummary
+from hearsay.runs.index import UNCHECKED, VERDICTS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.pages import compare_runs, page_of
@@ -175,7 +175,7 @@ class _Site:
         return RunDirectory(record.parent)
 
     def _in_progress(self, found: Iterable[RunSummary]) -> frozenset[str]:
-        waiting = (run.name for run in found if run.verdict == "not judged")
+        waiting = (run.name for run in found if run.verdict == UNCHECKED)
         return frozenset(name for name in waiting if is_in_progress(self._run(name)))
 
     def _run(self, name: str) -> RunDirectory:

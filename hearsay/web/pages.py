@@ -121,7 +121,7 @@ def compare_runs(left: RunPage, right: RunPage) -> Comparison:
         left=left,
         right=right,
         configuration=_rows(left.configuration, right.configuration, lambda text: text),
-        checks=_rows(_checks(left), _checks(right), lambda text: text.partition(":")[0]),
+        checks=_check_rows(left, right),
         measured=_rows(_operations(left), _operations(right), lambda _: ""),
         faults=_rows(_fault_counts(left), _fault_counts(right), lambda text: text),
     )
@@ -195,8 +195,18 @@ def _rows(
     )
 
 
+def _check_rows(left: RunPage, right: RunPage) -> tuple[ComparisonRow, ...]:
+    """Return a row for each checker; it counts as different only if the verdicts are."""
+    verdicts = {_describe_check(it): it.verdict for it in (*left.checks, *right.checks)}
+    return _rows(_checks(left), _checks(right), lambda text: verdicts.get(text, ""))
+
+
+def _describe_check(check: Check) -> str:
+    return f"{check.verdict}: {check.remark}"
+
+
 def _checks(page: RunPage) -> dict[str, str]:
-    return {check.name: f"{check.verdict}: {check.remark}" for check in page.checks}
+    return {check.name: _describe_check(check) for check in page.checks}
 
 
 def _operations(page: RunPage) -> dict[str, str]:

@@ -100,7 +100,9 @@ class DeadlineHandler:
         return now.ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
 
     def _sleep(self, call: SystemCall, clock: int, duration_ns: int) -> Decision:
-        now = self._clocks.read(clock) and self._clocks.read(time.CLOCK_MONOTONIC)
+        if self._clocks.read(clock) is None:  # Faults do not affect this clock.
+            return None
+        now = self._clocks.read(time.CLOCK_MONOTONIC)
         if now is None or self._is_never_early(now, duration_ns):
             return None
         return _TimedWait(call, self._clocks, time.CLOCK_MONOTONIC, now.node_ns + duration_ns).poll(

@@ -178,8 +178,10 @@ def _tear_offsets(call: SystemCall) -> tuple[int, range]:
     if (status := call.fstat()) is None:
         return 0, range(0)
     start, length, whence, _ = call.write_span(status.st_size)
+    if whence == "unknown":
+        return start, range(0)
     step = 1 if start >= status.st_size else SECTOR_BYTES
-    return start, range(start - start % step + step, start + length * (whence != "unknown"), step)
+    return start, range(start - start % step + step, start + length, step)
 
 
 def _write_prefix(call: SystemCall, rng: random.Random) -> int:

@@ -63,7 +63,8 @@ class DataFiles:
         """Flip one bit of a byte that holds data."""
         if (target := self._choose_byte(rng, glob)) is None:
             return self._no_effect(glob)
-        (path, offset, _), bit = target, rng.randrange(8)
+        path, offset, _ = target
+        bit = rng.randrange(8)
         start = max(0, offset - CONTEXT_BYTES)
         damaged = bytearray(original := _read(path, start, offset + 1))
         damaged[-1] ^= 1 << bit

@@ -201,7 +201,8 @@ def _needed_bytes(call: SystemCall) -> int:
             return max(0, ctypes.c_long(call.arguments[1]).value - size)
         if call.name == "fallocate":
             _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
-            length *= not mode & _FALLOC_FREE_MODES
+            if mode & _FALLOC_FREE_MODES:
+                return 0
         else:
             start, length, *_ = call.write_span(size)
         if start < 0 or length <= 0:

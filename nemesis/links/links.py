@@ -30,7 +30,9 @@ class Links:
     def __init__(self, layer: LinkLayer, nodes: Nodes) -> None:
         self._layer = layer
         self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
-        self._bypasses = _BypassDetector(nodes.root_pids if isinstance(layer, ProxyLayer) else dict)
+        # Only proxies can be bypassed, so no processes are watched in other networks.
+        has_proxies = isinstance(layer, ProxyLayer)
+        self._bypasses = _BypassDetector(lambda: nodes.root_pids() if has_proxies else {})
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Apply ``condition`` to ``links`` until it is lifted.

@@ -123,7 +123,8 @@ class Client(Gateway):
                 # Each event has a key of its own, so that a compaction does not discard it.
                 events = [send.element for send in sends if isinstance(send, Send)]
                 self.write_set = {f"{log}/{event}": event for event in events}
-                return Ok(*((self.commit(),) * len(events)))
+                revision = self.commit()
+                return Ok(*(revision for _ in events))
             case Acquire(key=key, owner=owner):
                 return self.acquire(key, owner)
             case Release(key=key, owner=owner):

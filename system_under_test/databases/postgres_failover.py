@@ -59,13 +59,13 @@ class PostgresWithFailover(postgres.Postgres):
     has_failed_over = False
 
     def primary_of(self, node: Node) -> str:
-        return node.address_of(list(node.members)[self.has_failed_over])
+        return node.address_of(list(node.members)[1 if self.has_failed_over else 0])
 
     def connect(self, node: Node) -> Client:
         return Client(node, self)
 
     def leader(self, nodes: Sequence[Node]) -> Node:
-        return nodes[self.has_failed_over]
+        return nodes[1 if self.has_failed_over else 0]
 
     def setup(self, nodes: Sequence[Node]) -> None:
         self.stop_event = Event()

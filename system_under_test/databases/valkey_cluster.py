@@ -161,10 +161,8 @@ class Cluster(Replicated):
     def setup(self, nodes: Sequence[Node]) -> None:
         addresses = (f"{node.host}:{PORT}" for node in nodes)
         replicas = max(0, len(nodes) // SHARDS - 1)
-        nodes[0].run(
-            *(self.program("cli"), "--cluster", "create", *addresses),
-            *("--cluster-replicas", replicas, "--cluster-yes"),
-        )
+        flags = ("--cluster-replicas", replicas, "--cluster-yes")
+        nodes[0].run(self.program("cli"), "--cluster", "create", *addresses, *flags)
 
     def status(self, node: Node) -> Iterator[Status]:
         with connect_direct(node.host) as server:

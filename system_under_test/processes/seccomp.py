@@ -42,10 +42,8 @@ def install_filter(channel: int, program: bytes) -> None:
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        listener, kind = (
-            _set_mode_filter(program, _NEW_LISTENER),
-            _INTERRUPTIBLE,
-        )  # Before Linux 5.19.
+        listener = _set_mode_filter(program, _NEW_LISTENER)  # Before Linux 5.19.
+        kind = _INTERRUPTIBLE
     with socket.socket(fileno=channel) as supervisor:
         socket.send_fds(supervisor, [kind], [listener])
     os.close(listener)

@@ -184,7 +184,8 @@ def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) ->
             print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
         return
     _print(shown)
-    if untimed := sum(line.at == FOREVER for line in log) * all(it.at != FOREVER for it in lines):
+    untimed = sum(line.at == FOREVER for line in log)
+    if untimed and all(it.at != FOREVER for it in lines):
         omitted = format_count(untimed, "log line")
         Terminal().print(f"({omitted} without a time; '--only log' shows them)", style="dim")
 

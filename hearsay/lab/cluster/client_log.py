@@ -23,6 +23,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
 )
 
+ANSWERED: Final = "answered"
+"""The stored ``Attempt.answer`` of a request to which a node returned a result."""
 _ENCODER: Final = msgspec.json.Encoder()
 
 
@@ -48,15 +50,10 @@ class ClientLog:
     Writes are buffered, so the last lines are lost if the process dies.
     """
 
-    def __init__(self, path: Path, buffering: int = -1) -> None:
+    def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
-        self._path = path
-        self._file = path.open("ab", buffering)
+        self._file = path.open("ab")
         self._is_open = True
-
-    def __reduce__(self) -> tuple[object, ...]:
-        """Let a process of the clients append too; nobody closes its copy, so it has no buffer."""
-        return ClientLog, (self._path, 0)
 
     def record_attempt(
         self, message: Message, sent_ns: int, now_ns: int, reply: Message | str
@@ -109,7 +106,7 @@ def describe_reply(message: Message) -> str:
         case Unavailable(reason=reason):
             return f"refused: {reason}"
         case Results() | Values():
-            return "answered"
+            return ANSWERED
         case _:
             return body(message.body)
 

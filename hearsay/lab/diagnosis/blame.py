@@ -84,22 +84,25 @@ def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     entry that ``node`` appended at time ``at_ns`` is examined. Return ``NO_DIAGNOSIS`` if the
     traces show no such mismatch.
     """
-    for entry in run.events(node, Appended, at_ns, at_ns)[:1]:
-        source = _source_of(run, node, entry)
-        index = entry.index - 1
-        sent = _appends_of(run, source, entry.index, entry.term)
-        if not sent or sent[0].digest != entry.digest:
-            continue
-        own = replay_log(run.events_before(node, entry)).get(index)
-        source_term = replay_log(run.events_before(source, sent[0])).get(index)
-        if None not in {own, source_term} and own != source_term:
-            return Diagnosis(
-                f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
-                f" entry before it is of term {source_term} on {source}"
-                f" and of term {own} on {node}",
-                (source,),
-                rule=RULE_REPORT_MISMATCH,
-            )
+    events = run.events(node, Appended, at_ns, at_ns)
+    if not events:
+        return NO_DIAGNOSIS
+    entry = events[0]
+    source = _source_of(run, node, entry)
+    index = entry.index - 1
+    sent = _appends_of(run, source, entry.index, entry.term)
+    if not sent or sent[0].digest != entry.digest:
+        return NO_DIAGNOSIS
+    own = replay_log(run.events_before(node, entry)).get(index)
+    source_term = replay_log(run.events_before(source, sent[0])).get(index)
+    if None not in {own, source_term} and own != source_term:
+        return Diagnosis(
+            f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
+            f" entry before it is of term {source_term} on {source}"
+            f" and of term {own} on {node}",
+            (source,),
+            rule=RULE_REPORT_MISMATCH,
+        )
     return NO_DIAGNOSIS
 
 
@@ -181,19 +184,22 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
 
     The prefix is the one of which ``node`` took a snapshot at time ``at_ns``.
     """
-    for own in run.events(node, SnapshotTaken, at_ns, at_ns)[:1]:
-        nodes_by_digest: dict[int, set[str]] = {}
-        for other in run.traces:
-            for taken in run.events(other, SnapshotTaken, 0, FOREVER):
-                if taken.log_digest == own.log_digest:
-                    nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
-        outliers, *others = sorted(nodes_by_digest.values(), key=len)
-        if len(outliers) == len(others) == 1 and len(others[0]) > 1:
-            message = (
-                f"{format_nodes(others[0])} agree on that snapshot;"
-                f" only the state of {format_nodes(outliers)} differs"
-            )
-            return Diagnosis(message, tuple(outliers))
+    events = run.events(node, SnapshotTaken, at_ns, at_ns)
+    if not events:
+        return NO_DIAGNOSIS
+    own = events[0]
+    nodes_by_digest: dict[int, set[str]] = {}
+    for other in run.traces:
+        for taken in run.events(other, SnapshotTaken, 0, FOREVER):
+            if taken.log_digest == own.log_digest:
+                nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
+    outliers, *others = sorted(nodes_by_digest.values(), key=len)
+    if len(outliers) == len(others) == 1 and len(others[0]) > 1:
+        message = (
+            f"{format_nodes(others[0])} agree on that snapshot;"
+            f" only the state of {format_nodes(outliers)} differs"
+        )
+        return Diagnosis(message, tuple(outliers))
     return NO_DIAGNOSIS
 
 

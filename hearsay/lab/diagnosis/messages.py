@@ -185,8 +185,9 @@ def _entry_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) 
         match event:
             case Appended():
                 batch.append(event)
-            case SourceChosen(source=source, at=requested_ns):
-                pass
+            case SourceChosen():
+                source = event.source
+                requested_ns = event.at
             case RoleChanged(role=role):
                 is_leader = role == "leader"
             case _:

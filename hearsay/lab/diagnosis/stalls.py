@@ -196,7 +196,8 @@ def _diagnose_failed_pulls(
 def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns: int) -> Diagnosis:
     """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
     source = run.source(node, until_ns)
-    (index, term) = run.last_entry(node, until_ns)
+    index, term = run.last_entry(node, until_ns)
+    # The timeline has (index, term), but logs compare by term first.
     ahead = [p.at for p in run.timeline.logs.get(source, ()) if p.value[::-1] > (term, index)]
     if not ahead:
         return NO_DIAGNOSIS

@@ -35,7 +35,7 @@ from hearsay.histories.formatting import format_times
 from hearsay.histories.history import History
 from hearsay.histories.notation import time_formatter_for
 from hearsay.histories.op import Op, precedes
-from hearsay.lab.cluster.client_log import Attempt
+from hearsay.lab.cluster.client_log import ANSWERED, Attempt
 from hearsay.lab.diagnosis.node_anomalies import NodeDiagnoser
 
 RULE_DEFINITE_FAILURE: Final = (
@@ -344,7 +344,7 @@ class TraceDiagnoser:
     def _answered_attempt(self, op: Op) -> Attempt | None:
         """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
         last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
-        return None if last is None or last.answer != "answered" else last
+        return None if last is None or last.answer != ANSWERED else last
 
     def _state_of(self, attempt: Attempt) -> _State | None:
         """Return the state of a node when the request ``attempt`` was sent to it, if known."""
@@ -383,6 +383,6 @@ def _describe_failure(attempt: Attempt) -> str:
     if attempt.returned is None:
         reason = f' ("{attempt.answer}")' if attempt.answer else ""
         return f"its client took an unanswered request to {attempt.node} for a failure{reason}"
-    if attempt.answer == "answered":
+    if attempt.answer == ANSWERED:
         return f"{attempt.node} had reported that it failed"
     return f'{attempt.node} had answered "{attempt.answer}"'

@@ -326,7 +326,9 @@ class Shrinker:
     def _drop_workers(self) -> None:
         if not simpler.calls_of(self.best) and self.best.options.concurrency == 1:
             return
-        any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
+        for plan in simpler.fewer_workers(self.best):
+            if self.fails(plan):  # It is now ``self.best``.
+                return
 
     def _drop_steps(self) -> None:
         """Try to drop one fault or call at a time; try each smaller plan with other seeds, too."""

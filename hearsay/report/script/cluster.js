@@ -12,7 +12,7 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** @typedef {import("./data.js").NodeLife} NodeLife */
 /** @typedef {import("./data.js").Track} Track */
 /** @typedef {import("./tooltip.js").Line} Line */
-/** @typedef {{from: number, to: number, life: string, role: string, term: number | null}} Stretch */
+/** @typedef {{from: number, to: number, life: string, reason: string, role: string, term: number | null}} Stretch */
 
 /** Whether anything is known of this for any node. @param {"roles" | "terms" | "commits" | "logIndex" | "sources"} track */
 export const isKnown = (track) => nodes.some((node) => node[track].at.length > 0);
@@ -56,6 +56,9 @@ const linksAt = (node, time) => [cutOffAt(node, time), ...(degraded.get(node.nam
 
 const paused = new Map(nodes.map((node) => [node.name, faults.filter((fault) => fault.pauses && fault.nodes.includes(node.name))]));
 
+/** Return "down: kill", or just the status. @param {string} status @param {string} reason */
+const withReason = (status, reason) => (reason ? `${status}: ${reason}` : status);
+
 /** Return the state of a node at `time`. @param {NodeLife} node @param {number} time */
 export function stateAt(node, time) {
   const down = node.down.find(([from, to]) => from <= time && time < to);
@@ -67,7 +70,8 @@ export function stateAt(node, time) {
   // A node that has been restarted, and has not told its role yet, need not have the term that it had before.
   const isStarting = isUp && role !== null && !ROLES[role] && node.roles.value.some((one) => ROLES[one] === "follower");
   return {
-    life: isUnborn ? "not started" : down ? `down${down[2] ? `: ${down[2]}` : ""}` : isPaused ? "paused" : "running",
+    life: isUnborn ? "not started" : down ? "down" : isPaused ? "paused" : "running",
+    reason: down && !isUnborn ? down[2] : "",
     role: isUp && role !== null ? ROLES[role].replace("_", "-") : "",
     term: isStarting ? null : valueAt(node.terms, time),
     commit: valueAt(node.commits, time),
@@ -85,10 +89,10 @@ function stretchesOf(node) {
   /** @type {Stretch[]} */
   const found = [];
   for (const from of [...new Set(turns)].sort((a, b) => a - b)) {
-    const { life, role, term } = stateAt(node, from), last = found[found.length - 1];
-    if (last && last.life === life && last.role === role && last.term === term) continue;
+    const { life, reason, role, term } = stateAt(node, from), last = found[found.length - 1];
+    if (last && last.life === life && last.reason === reason && last.role === role && last.term === term) continue;
     if (last) last.to = from;
-    found.push({ from, to: END, life, role, term });
+    found.push({ from, to: END, life, reason, role, term });
   }
   return found;
 }
@@ -121,7 +125,7 @@ export function drawLife(context, shown, width, place, top) {
   const own = nodeColour(names.indexOf(nodes[place].name));
   context.textAlign = "left";
   context.textBaseline = "middle";
-  eachStretch(place, shown, width, ({ life, role, term }, left, right) => {
+  eachStretch(place, shown, width, ({ life, reason, role, term }, left, right) => {
     const isLeader = role === "leader", isUp = life === "running", isPlain = !isLeader && !role.includes("candidate");
     context.fillStyle = life === "paused" ? tinted("pause", 0.3) : !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
     context.fillRect(left, top, right - left - 0.5, BAND);
@@ -134,7 +138,7 @@ export function drawLife(context, shown, width, place, top) {
     }
     context.fillStyle = colour(isLeader && isUp ? "on-bar" : isPlain || !isUp ? "muted" : "ink");
     context.font = `${isLeader && isUp ? 600 : 400} 11.5px ${colour("sans")}`;
-    const said = !isUp ? [life, life.split(":")[0]] : term === null ? [role || "up"]
+    const said = !isUp ? [withReason(life, reason), life] : term === null ? [role || "up"]
       : [`${role || "up"}, term ${term}`, `term ${term}`, `${term}`];
     fitted(context, said, left + 4, right - 3, top + BAND / 2 + 0.5);
   });
@@ -235,7 +239,7 @@ export function start() {
       const time = view.timeAt(x, plot.clientWidth), state = stateAt(node, time);
       return /** @type {Line[]} */ ([
         [`${node.name} at ${seconds(time, view.span / 1000)}`, "title"],
-        [[state.life, state.role].filter(Boolean).join(", ") + (state.term === null ? "" : ` in term ${state.term}`), ""],
+        [[withReason(state.life, state.reason), state.role].filter(Boolean).join(", ") + (state.term === null ? "" : ` in term ${state.term}`), ""],
         ...(isKnown("logIndex") ? [[`log ends with entry ${state.last}`, ""]] : []),
         ...(state.commit === null ? [] : [[`committed up to ${state.commit}`, ""]]),
         ...(state.source ? [[`copies its log from ${state.source}`, ""]] : []),

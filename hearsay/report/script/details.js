@@ -100,7 +100,7 @@ function cluster(moment) {
   for (const node of nodes) {
     const state = stateAt(node, moment), isUp = state.life === "running", row = body.insertRow();
     row.append(element("th", node.name));
-    const [life, reason] = state.life.split(/: (.*)/s);
+    const { life, reason } = state;
     for (const text of [isUp ? state.role || "up" : life, state.term ?? "–", state.commit ?? "–", state.last].filter(known))
       row.insertCell().textContent = String(text);
     row.className = isUp && state.role === "leader" ? "leader" : "";

@@ -151,7 +151,9 @@ class DurableCopy:
                 return None
             cut, synced_size = self._intact_until, os.fstat(self._copy_fd).st_size
             if torn and cut is not None and cut < synced_size and rng.choice((True, False)):
-                os.ftruncate(self._copy_fd, synced_size := cut)  # It may come before any new data.
+                # The truncation may reach the disk before any new data.
+                os.ftruncate(self._copy_fd, cut)
+                synced_size = cut
             size = os.fstat(fd).st_size
             changed = list(self._dirty_sectors(fd))
             if not changed and size == synced_size:

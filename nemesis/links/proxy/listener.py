@@ -11,9 +11,8 @@ from typing import Final
 
 from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.processes.ports import OUT_OF_RESOURCES
+from hearsay.system_under_test.processes.ports import LOOPBACK, OUT_OF_RESOURCES
 
-LOOPBACK: Final = "127.0.0.1"
 _BACKLOG: Final = 1024
 _ACCEPT_PAUSE_S: Final = 0.2
 
@@ -51,7 +50,9 @@ class Listener:
 
     def accept(self) -> None:
         """Accept all waiting connections and pass them to ``admit``; do nothing once closed."""
-        for _ in range(0 if self._closed else _BACKLOG):
+        if self._closed:
+            return
+        for _ in range(_BACKLOG):
             try:
                 accepted, _address = self._socket.accept()
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):

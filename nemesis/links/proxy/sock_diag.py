@@ -27,7 +27,7 @@ def query_sock_diag(request: bytes, *, dump: bool = False) -> Iterator[bytes]:
 
     Yield nothing if there is no such socket, or if the kernel does not answer such questions.
     """
-    flags = _NLM_F_REQUEST | _NLM_F_DUMP * dump
+    flags = _NLM_F_REQUEST | (_NLM_F_DUMP if dump else 0)
     header = _NLMSGHDR.pack(_NLMSGHDR.size + len(request), _SOCK_DIAG_BY_FAMILY, flags, 0, 0)
     with (
         suppress(OSError),

@@ -116,7 +116,9 @@ def split(segment: Packet, ends: Sequence[int] = ()) -> Iterator[Packet]:
     header = bytearray(segment.frame[_transport_offset(segment) : data_at])
     header[16:18] = bytes(2)
     boundaries = sorted({*range(0, length, SEGMENT_MAX_BYTES), *ends, length})
-    for start, end in itertools.pairwise([*boundaries, *[length] * (segment.flags & FIN)]):
+    if segment.flags & FIN:
+        boundaries.append(length)  # An empty last segment carries the FIN.
+    for start, end in itertools.pairwise(boundaries):
         data = segment.frame[data_at + start : data_at + end]
         sequence = (segment.sequence + start) % _SEQUENCE_MODULUS
         flags = segment.flags & ~FIN if data else segment.flags

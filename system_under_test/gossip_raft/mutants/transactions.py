@@ -147,7 +147,7 @@ def _drop_earlier_appends(command: LogCommand, later_keys: set[str]) -> LogComma
 
 
 def _without_newest(value: Value) -> Value:
-    return value[:-1] or None if isinstance(value, tuple) else value
+    return (value[:-1] or None) if isinstance(value, tuple) else value
 
 
 MUTANTS = (

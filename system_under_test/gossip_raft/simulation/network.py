@@ -210,7 +210,8 @@ class SimulatedNetwork:
                 self._replies_to_drop.discard(key)
                 self._request_route(message).counters["unanswered"] += 1
                 return
-        copies = 1 if type(message.body) in CLIENT_REQUESTS else 1 + (sample() < noise.duplication)
+        is_repeated = type(message.body) not in CLIENT_REQUESTS and sample() < noise.duplication
+        copies = 2 if is_repeated else 1
         if route.impairment is not None:
             self._send_impaired(route, route.impairment, message, copies)
         else:
@@ -267,7 +268,8 @@ class SimulatedNetwork:
         action = sample_request_action(impairment.rpc_faults, method, self._random)
         waiting = list(impairment.reorder_queue)
         for kind in action.kinds:
-            route.counters[kind.value] += kind is not RpcFaultKind.DROP_REPLY
+            if kind is not RpcFaultKind.DROP_REPLY:  # That is counted when the reply is dropped.
+                route.counters[kind.value] += 1
         if RpcFaultKind.DROP_REPLY in action.kinds:
             self._replies_to_drop.add((message.source, message.target, message.request))
         if action.status:
@@ -398,7 +400,8 @@ class SimulatedNetwork:
         """Return by how many nanoseconds ``SlowClose`` faults on ``link`` delay a disconnect."""
         route = self._routes[link.source][link.target]
         delay_ns = 0 if route.impairment is None else route.impairment.slow_close_ns
-        route.counters["late ends"] += delay_ns > 0
+        if delay_ns > 0:
+            route.counters["late ends"] += 1
         return delay_ns
 
     def _flush_held(self, route: Route, waiting: Sequence[Message]) -> None:

@@ -145,7 +145,8 @@ class SimulatedDisk:
         span_ns = options.sync_max_ns - options.sync_min_ns
         sample = self._random()
         latency_ns = options.sync_min_ns + int(span_ns * sample) + self._slow_ns
-        self._affected_writes += self._slow_ns > 0
+        if self._slow_ns > 0:
+            self._affected_writes += 1
         if sample < options.hiccup:
             latency_ns += int(options.hiccup_max_ns * self._random())
         scheduler.call_at(scheduler.now + latency_ns, self._sync, (self._write_id, on_durable))
@@ -240,7 +241,9 @@ class SimulatedDisk:
         The last record is never hit. Damage there looks like an unfinished write (law 3 of
         ``core.log.durable_log``), so the node would drop the record without noticing the loss.
         """
-        parts = len(self._records) - 1 + (self._snapshot is not None)
+        parts = len(self._records) - 1
+        if self._snapshot is not None:
+            parts += 1
         if parts <= 0:
             return Evidence(
                 "damaged nothing: a flip in the log's only record would pass for a torn write",

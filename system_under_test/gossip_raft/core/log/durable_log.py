@@ -114,7 +114,8 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
             problem = f"the record is damaged, but a valid one follows at {offset}"
             raise DamagedLog(damaged_offset, problem)
         else:
-            replay.add(last_offset := offset, record)
+            replay.add(offset, record)
+            last_offset = offset
     end = end if damaged_offset is None else damaged_offset
     if not replay.is_sealed:
         raise DamagedLog(end, "the log's initial snapshot is damaged")

@@ -404,9 +404,8 @@ class Puller:
         key = (self._gossip.update_count, state.last_tick_at, state.log.last, leader, source)
         if key == self._topology_cache_key:
             return False
-        self._topology_cache_key = (
-            () if (is_better := self._choose_within_limits(leader) != source) else key
-        )
+        is_better = self._choose_within_limits(leader) != source
+        self._topology_cache_key = () if is_better else key
         return is_better
 
     def _denylist_source(self, source: NodeId) -> None:

@@ -56,7 +56,8 @@ class SyncTree:
         If it already does, it is not counted twice.
         """
         children = self.children.get(node, ())
-        return self.rules.may_add_child(len(children) - (child in children), self.children_max)
+        others = len(children) - 1 if child in children else len(children)
+        return self.rules.may_add_child(others, self.children_max)
 
     def depth(self, node: NodeId) -> int | None:
         """Return the number of hops from ``node`` to the leader, or ``None`` for a bad chain.

@@ -39,7 +39,8 @@ class VerifiedStorage:
             StorageError: The files cannot be read.
         """
         if persist.snapshot is not None or persist.compact_to is not None:
-            for difference in _differences(self._written, self._read_back()):
+            difference = next(_differences(self._written, self._read_back()), None)
+            if difference is not None:
                 raise InvariantViolation(f"a restart would not recover {difference}")
         self._written = persist.applied_to(self._written)
         self._storage.persist(persist, on_durable)
