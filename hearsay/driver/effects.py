@@ -49,7 +49,7 @@ class Inject(Struct, frozen=True):
 
 
 class Undo(Struct, frozen=True):
-    """Undo a fault, then call ``Driver.record_undo``; pass any error to ``Driver.record_note``."""
+    """Undo a fault, then call ``Driver.record_undo``, or ``record_failed_undo`` on failure."""
 
     fault: int
 

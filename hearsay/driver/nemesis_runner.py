@@ -128,7 +128,7 @@ class NemesisRunner:
             if isinstance(error, ProcessFailed):  # The fault had ended a node that does not return.
                 self._injected[number] = replace(self._injected[number], effect=True)
             self._apply_effects(
-                self._driver.record_note(
+                self._driver.record_failed_undo(
                     f"undoing fault {number} failed: {_format_error(error)}", self._now()
                 )
             )

@@ -399,6 +399,15 @@ def test_a_fault_that_was_not_injected_is_not_undone() -> None:
     assert not any(isinstance(event, FaultBegan) for event in run.events)
 
 
+def test_a_note_does_not_end_the_step_of_the_nemesis() -> None:
+    now = Nanos(SECOND)
+    driver = virtual_run(TEN_HZ, faults=[FaultTime(now, Nanos(SECOND))] * 2).driver
+    driver.start(Nanos(0))
+    assert Inject(0) in driver.poll(now)
+    driver.record_note("n0 refused its damaged files", now)
+    assert Inject(1) not in driver.poll(now)
+
+
 class Broken(Exception):
     pass
 
