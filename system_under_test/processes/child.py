@@ -330,4 +330,9 @@ def describe_exit(status: int) -> str:
 
 
 def _code_or_signal(status: int) -> int | str:
-    return status if status >= 0 else signal.Signals(-status).name
+    if status >= 0:
+        return status
+    try:
+        return signal.Signals(-status).name
+    except ValueError:  # Most real-time signals have no name.
+        return f"signal {-status}"

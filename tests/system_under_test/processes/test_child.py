@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.child import ChildProcess, describe_exit
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 
@@ -19,3 +19,7 @@ async def test_a_long_stack_trace_does_not_push_out_the_fatal_line(
     child = ChildProcess("n0", "program", (), tmp_path / "log", print)
     with pytest.raises(ProcessFailed, match=r"exit code 1; its output says: panic: no entry"):
         await child.start()
+
+
+def test_a_signal_without_a_name_is_described_by_its_number() -> None:
+    assert describe_exit(-40) == "was killed by signal 40"
