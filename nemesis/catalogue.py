@@ -41,20 +41,20 @@ _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Catalogue:
-    """The faults of one system.  The defaults describe a system that suffers all stock faults.
+    """The faults of one system.  The defaults describe a simulator with all stock faults.
 
     Attributes:
         kinds: The stock kinds and variants, and the system's own kinds, by name.
         roles: The roles of its nodes.
-        unsupported_reason: Returns why the system cannot suffer a fault, or ``None`` if it can.
-        is_default: Returns whether a possible fault is planned unasked. If not, it is planned only
-            for a kind that is named, and that has no routine form.
-        mechanism: Returns the name of the means by which a fault is injected.
+        unsupported_reason: Returns why the system does not support a fault, or ``None``.
+        is_default: Returns whether a possible fault is planned by default. If not, it is planned
+            only for a kind that is named, and that has no default form.
+        mechanism: Returns the name of the mechanism by which a fault is injected.
         unsupported_triggers: Why a kind of trigger cannot fire in this system, for each that
             cannot.
         log_events: Regular expressions for the lines of its logs that are worth a fault.
         tolerates: Returns whether the system survives a fault that destroys synced data.
-        allows_noop_partitions: True if a single node may be asked to suffer "partition", which
+        allows_noop_partitions: True if a single node accepts "partition", which
             then does nothing; otherwise that is an error.
     """
 
@@ -106,7 +106,11 @@ class Catalogue:
         return next(filter(None, map(self.unsupported_reason, faults)))
 
     def describe_missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
-        """Say which faults a possible ``kind`` lacks, and why: "power: only on request"."""
+        """Say which faults a possible ``kind`` lacks, and why: "power: only on request".
+
+        Raises:
+            ImpossiblePlan: The kind is not possible; see ``forms``.
+        """
         planned = faults_of(self.forms(kind, nodes))
         by_reason: dict[str, dict[str, None]] = defaultdict(dict)
         for fault in faults_of(forms_of(kind, nodes, self.kinds)):
@@ -147,7 +151,7 @@ class Catalogue:
         return dict(by_reason)
 
     def check(self, schedule: Schedule) -> None:
-        """Raise ``MalformedSchedule`` at the first step that the system cannot suffer."""
+        """Raise ``MalformedSchedule`` at the first step that the system does not support."""
         for number, step in enumerate(schedule.steps):
             if (error := self.step_error(step)) is not None:
                 raise MalformedSchedule(f"step {number}: {': '.join(error)}")
@@ -162,7 +166,7 @@ class Catalogue:
         return self.fault_error(step.fault)
 
     def fault_error(self, fault: Fault) -> tuple[str, str] | None:
-        """Return (field name, problem) if the system cannot suffer ``fault``, else ``None``."""
+        """Return (field name, problem) if the system does not support ``fault``, else ``None``."""
         if isinstance(fault, HealAll):
             return None
         if isinstance(fault, Custom) and (

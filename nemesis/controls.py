@@ -1,4 +1,4 @@
-"""The parts of a running system that faults act on, live or simulated.
+"""The interfaces through which faults act on a running system, live or simulated.
 
 A method returns when its change has really taken effect.  Those of a simulated system never
 suspend.
@@ -56,7 +56,7 @@ class NodeControl(Protocol):
         """Return the node that most recently claimed leadership in the highest term, if any."""
 
     async def sources(self) -> Mapping[NodeId, NodeId]:
-        """Return which node each node pulls its log from, for the nodes that tell."""
+        """Return which node each node pulls its log from, for the nodes that report it."""
 
     async def kill(self, *nodes: NodeId) -> None:
         """Kill the nodes at once: one that outlived another could save what that has lost."""
@@ -116,7 +116,7 @@ class DiskControl(Protocol):
     ) -> None:
         """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time).
 
-        Of the ``CALLS``, only those count whose file matches the glob ``files``, if there is one.
+        Of system calls, only those count whose file matches the glob ``files``, if there is one.
         """
 
     async def cancel_crash(self, node: NodeId) -> Evidence:
@@ -202,7 +202,7 @@ class Controls:
 
     @classmethod
     def of(cls, system: Any) -> Controls:
-        """Return the parts of a simulated system, which is all of them at once."""
+        """Return the controls of a simulated system, which implements all of them itself."""
         return cls(
             names=system.nodes,
             nodes=system,

@@ -1,4 +1,4 @@
-"""Draw a fault that strikes at an event, while the system recovers from the fault before it.
+"""Sample a fault that strikes at an event, while the system recovers from the fault before it.
 
 A system that is left alone elects no leader, restarts no node and hardly logs.  So a fault at a
 time provokes the events, and its *follow-up* waits for one of them from the moment it is undone.
@@ -49,7 +49,7 @@ def add_follow_up(
     *earlier, last = first
     trigger = _choose_trigger(rng, last.fault, catalogue)
     if isinstance(trigger, BecomesLeader) and _restarts_node(last.fault):
-        # Or the election is over before it is.
+        # Restart at once, or the election would be over before the trigger begins to wait.
         last = replace(last, duration_ns=Nanos(0), holds=False)
     duration_ns = Nanos(window_ns // 4 // MS * MS)
     after_ns = min(trigger.after_ns, duration_ns)
@@ -68,7 +68,7 @@ def add_follow_up(
 
 
 def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
-    """Draw a trigger; events that ``first`` provokes are likelier than others."""
+    """Sample a trigger; events that ``first`` provokes are likelier than others."""
     hits_leader = isinstance(getattr(first, "target", None), Leader | All)
     deposes = isinstance(first, TransferLeadership) or (
         hits_leader and (_restarts_node(first) or isinstance(first, RemoveNode))

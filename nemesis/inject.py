@@ -1,4 +1,4 @@
-"""Inject faults into the parts of a system, and undo them."""
+"""Inject faults through the controls of a system, and undo them."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ async def inject(
         fault: The fault to inject.
         controls: Those of the system to inject it into; its catalogue must allow the fault.
         rng: Makes the fault's random choices.
-        active: The faults that are already active; see ``hearsay.nemesis.inject``.
+        active: The faults that are already active; see ``Outage.choose``.
         trigger_node: The node whose event has fired the fault, if it had a trigger.
 
     Raises:
@@ -68,6 +68,9 @@ async def inject(
         FaultFailed: The fault failed on each of its nodes.
         UnknownNode: The fault names a node that the system does not have.
         ImpossibleShape: The system has too few nodes for the shape.
+        IneffectiveFault: The nodes' traffic does not pass the links that the fault hits.
+        ProcessFailed, ProcessControlError: A node could not be paused or killed.
+        UserCodeFailed: A method of the system failed.
     """
     # Asking for the leader takes time, which a fault at an event does not have.
     leader = await controls.nodes.leader() if trigger_node is None or _needs_leader(fault) else None
@@ -123,9 +126,8 @@ async def _inject_node_fault(
     """Inject ``fault``, and keep the nodes that it silences from being started meanwhile."""
     missed = set(targets)
     if fault.silences:
-        controls.nodes.holds.add(
-            fault, *targets
-        )  # Beforehand: a node may die before ``inject`` returns.
+        # Beforehand: a node may die before ``inject`` returns.
+        controls.nodes.holds.add(fault, *targets)
     try:
         nodes, evidence = await fault.inject(targets, controls)
         missed.difference_update(nodes)
@@ -147,6 +149,11 @@ async def undo(injected: InjectedFault, controls: Controls) -> Evidence:
 
     Returns:
         A description ("dropped 812 bytes on 4 links"), and whether the fault took effect.
+
+    Raises:
+        FaultFailed: A custom fault could not be undone.
+        ProcessFailed: A node does not start again.
+        UserCodeFailed: A method of the system failed.
     """
     fault = injected.fault
     match fault:

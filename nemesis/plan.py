@@ -1,4 +1,4 @@
-"""Draw a schedule: which faults happen, and in which order, from one seeded random stream."""
+"""Sample a schedule: which faults happen, and in which order, from one seeded random stream."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def plan(
     at_events: bool = False,
     catalogue: Catalogue = STOCK,
 ) -> Schedule:
-    """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
+    """Sample a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
     The kinds take turns, and each kind uses all its forms before it repeats one. If the run is
     too short for ``pace``, a single fault lasts from 25% to 75% of the run.
@@ -86,7 +86,7 @@ def plan(
         scale: The factor by which the times of a paced plan are multiplied.
         leader_first: True if each kind begins with the form aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
-            plans are drawn and merged.
+            plans are sampled and merged.
         at_events: True if each fault is followed by one that strikes at an event.
         catalogue: The faults that the system supports.
 
@@ -186,7 +186,7 @@ def _fill_with_follow_ups(
 
 
 def _sample_windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
-    """Draw the (start, duration) of each fault, in nanoseconds.
+    """Sample the (start, duration) of each fault, in nanoseconds.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit. Times are rounded down to whole milliseconds.

@@ -40,7 +40,7 @@ from hearsay.system_under_test.system import System, knows_leader, overrides
 _OPT_IN: Final = frozenset(
     {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
 )
-"""Hearsay's means for these damage files blindly, or change how a program runs."""
+"""Hearsay's mechanisms for these damage files blindly, or change how a program runs."""
 
 _RESERVED_NAMES: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
@@ -69,7 +69,7 @@ _REPEAT_NS: Final = 2 * SECOND
 
 
 def catalogue_of(system: System) -> Catalogue:
-    """Return the kinds of faults of ``system``: the stock kinds that it can suffer, and its own.
+    """Return the kinds of faults of ``system``: the stock kinds that it supports, and its own.
 
     Raises:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
@@ -97,6 +97,7 @@ def catalogue_of(system: System) -> Catalogue:
         return _OPT_IN.isdisjoint(_requirements(fault))
 
     def tolerates(fault: Fault) -> bool:
+        # ``WipeDisk`` is the only damage without ``how``.
         return getattr(fault, "how", "wipe") in system.files.tolerated
 
     methods = fault_methods(system)
@@ -125,7 +126,7 @@ def catalogue_of(system: System) -> Catalogue:
 
 
 def _mechanisms(system: System) -> Mapping[object, Mechanism]:
-    """Return the means for each need of a fault; the first entry that a fault needs counts."""
+    """Return the mechanism for each need of a fault; the first entry that a fault needs counts."""
     signals, switch = Mechanism("signals"), Mechanism("a packet switch", hosts_unsupported_reason)
     transport = Mechanism(
         "a router" if isinstance(system.messages, MaelstromNetwork) else "proxies"

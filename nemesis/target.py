@@ -107,7 +107,7 @@ class ResolvedTarget:
 def parse_target(text: str) -> Target:
     """Return the target that one of ``TARGETS_BY_NAME`` names; any other text names a role.
 
-    "role:leader" names a role even if it is called like one of the words.
+    "role:leader" names a role even if it is called like one of those targets.
     """
     return TARGETS_BY_NAME[text] if text in TARGETS_BY_NAME else Role(text.removeprefix("role:"))
 

@@ -1,4 +1,4 @@
-"""Read and write schedules in TOML, the form for people ('hearsay docs faults' has one).
+"""Read and write schedules in TOML, the format for people ('hearsay docs faults' has one).
 
 This module is pure: it does no input or output.
 """

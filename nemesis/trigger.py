@@ -149,7 +149,7 @@ Trigger: TypeAlias = LogsLine | ChangesFile | BecomesLeader | Restarts
 
 
 class LeaderTracker:
-    """Tells from repeated looks at who leads when the leader has changed."""
+    """Detects changes of the leader from repeated polls."""
 
     def __init__(self) -> None:
         self._leader: NodeId | None = None
@@ -160,7 +160,7 @@ class LeaderTracker:
         self._has_restarted |= node == self._leader
 
     def is_new(self, leader: NodeId) -> bool:
-        """Note who leads now, and return whether that is a change; the first leader is none."""
+        """Record who leads, and return whether that is a change; the first leader seen is not."""
         is_new = self._leader not in (None, leader) or self._has_restarted
         self._leader, self._has_restarted = leader, False
         return is_new

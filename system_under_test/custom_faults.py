@@ -50,7 +50,7 @@ def fault(
 
     The fault took effect if the method returned, or reached its ``yield``.  If it raises an error
     of a driver or of the network, or a ``RuntimeError``, the fault missed: the journal says so, and
-    the run goes on.  An error (``TypeError`` and the like, a result that is no text, no answer
+    the run goes on.  A bug (``TypeError`` and the like, a result that is no text, no answer
     within 20 s) ends the run with exit code 2 and the line.
 
     Args:

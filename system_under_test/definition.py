@@ -228,12 +228,12 @@ def variants_of(system: System) -> dict[str, tuple[str, ...]]:
     return texts
 
 
-# --- roles -----------------------------------------------------------------------------
-
-
 def recovery_timeout_s(system: System) -> float:
     """Return the seconds that ``system`` may take to recover after healing."""
     return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
+
+
+# --- roles -----------------------------------------------------------------------------
 
 
 def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:

@@ -1,4 +1,4 @@
-"""What a system of Maelstrom's nodes is described with: its client, and its network."""
+"""The client of a node that speaks Maelstrom's protocol."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ class AnswerBody(dict[str, Any]):
             self.reject(f"its field {name!r} is wrong: {error}")
 
     def reject(self, reason: str) -> NoReturn:
-        """Raise ``MalformedAnswer``, which quotes this answer and says ``reason`` it is wrong."""
+        """Raise ``MalformedAnswer``, which quotes this answer and gives the ``reason``."""
         text = json.dumps(self)
         quote = text if len(text) <= _QUOTE_MAX_CHARS else f"{text[:_QUOTE_MAX_CHARS]}..."
         raise MalformedAnswer(f"{self._context} with {quote}, but {reason}")

@@ -39,7 +39,7 @@ class MaelstromNetwork:
                 raise ValueError(not_one_of(value, get_args(kind)))
 
     def sample_latency_s(self, rng: random.Random) -> float:
-        """Draw the seconds that one message takes."""
+        """Sample the seconds that one message takes."""
         mean_s = self.latency_ms / 1000
         match self.distribution:
             case "constant":
@@ -60,7 +60,7 @@ class MaelstromNetwork:
         }
 
     def _adjacent(self, index: int, count: int) -> list[int]:
-        """Return the places next to ``index``; some may lie outside the ``count`` that exist."""
+        """Return the indexes next to ``index``; some may lie outside the ``count`` that exist."""
         match self.topology:
             case "grid":
                 side = math.ceil(math.sqrt(count))

@@ -1,4 +1,4 @@
-"""A node as the methods of ``System`` get it, and ``find_program`` for its command."""
+"""A node as the methods of ``System`` get it."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ class Files:
             synced; by default they all survive.
         tolerates_damage: True if your system stays correct when files of a minority of its nodes
             are corrupted or lost; or the variants of "damage" that it survives, such as
-            ``("flip-bit", "wipe")``.  ``--faults all`` and campaigns draw no others.
+            ``("flip-bit", "wipe")``.  ``--faults all`` and campaigns choose no others.
         last_write: Returns the offset at which the last record of a file begins.  Nothing is
             overwritten from there on, because no node could tell that from an unfinished write.
             By default Hearsay spares the last 16 KiB, or half of what the run has added.

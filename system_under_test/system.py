@@ -306,9 +306,9 @@ class Replicated(System):
 
         Override this if your system has a leader-based log, to have its invariants checked
         (``hearsay docs invariants``).  Hearsay asks each running node several times a second, one
-        question at a time.  An error of your driver, or ``None``, is no answer and does no harm.
+        call at a time.  An error of your driver, or ``None``, is no answer and does no harm.
 
-        To keep a connection between the questions, write a generator that yields one answer after
+        To keep a connection between the calls, write a generator that yields one answer after
         another.  Hearsay begins a new one after an error, and closes it when the node ends.
         """
         raise NotImplementedError
@@ -335,7 +335,7 @@ class Replicated(System):
     def sources(self, nodes: Sequence[Node]) -> Mapping[str, str] | Awaitable[Mapping[str, str]]:
         """Map the name of each node to that of the node from which it replicates, if it does.
 
-        Override this if replication runs in chains, so that faults can aim at places in them.
+        Override this if replication runs in chains, so that faults can aim at positions in them.
         """
         del nodes
         return {}

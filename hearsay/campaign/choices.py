@@ -101,7 +101,7 @@ def choices_for(fixed: Mapping[str, Any], pool: Sequence[str] = ()) -> Choices:
 
 
 class _ChoicesBuilder:
-    """Asks which values the options of a run may have, without making one."""
+    """Finds out which values the options of a run may have, without making one."""
 
     def __init__(self, fixed: Mapping[str, Any], pool: Sequence[str]) -> None:
         self._fixed = dict(fixed)
@@ -319,7 +319,7 @@ def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionV
 
 
 def _fault_traits(system: System) -> tuple[object, ...]:
-    """Return all by which an option can change the faults that ``system`` supports or tolerates."""
+    """Return the traits that decide which faults ``system`` supports or tolerates."""
     kinds = catalogue_of(system).kinds
     allowed = tuple(map(system.campaign.allows, kinds))
     return allowed, system.files, system.messages, system.network, system.roles

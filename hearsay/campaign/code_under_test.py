@@ -18,8 +18,6 @@ from hearsay.runs.parsing import parse_system_settings
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 
-# Find out which code a campaign tests: the user's commit, and the versions of their systems.
-
 _VERSION_TIMEOUT_S: Final = 20.0
 _VERSION_CHARACTERS_MAX: Final = 120
 
@@ -42,7 +40,7 @@ class CodeUnderTest(Struct, frozen=True, kw_only=True):
 
 
 def code_under_test(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> CodeUnderTest:
-    """Return the subject of the campaign in ``file``, whose runs have these typed options.
+    """Return the code tested by the campaign in ``file``, whose runs have these typed options.
 
     The repository is the first that holds a system's file, ``file``, or the current directory.
     """

@@ -1,4 +1,4 @@
-"""Conduct a campaign: hand out the remaining work, and record the results.
+"""Coordinate a campaign: hand out the remaining work, and record the results.
 
 A campaign consists of independent work items: making a run, repeating or shrinking a failed run, or
 running the canary.  Each finished item yields a record; if an item is performed twice, the first

@@ -1,4 +1,4 @@
-"""Group failed runs by their signature, and turn the groups into pytest files.
+"""Group failed runs by their signature, and choose which to shrink and to repeat.
 
 A run with several signatures goes by the first: the later ones are often its consequences.
 """

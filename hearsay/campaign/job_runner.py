@@ -64,7 +64,7 @@ _KILL_GRACE_S: Final = 30.0
 """A run is interrupted this long before its worker is killed, so that it can still be checked."""
 _NO_ANSWER_CAUSES: Final = (Cause.NOT_SERVING, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS)
 _META_CHECKERS: Final = ("answers", "faults", "vacuity")
-"""These checkers check whether a run proves anything, and not whether the system is correct."""
+"""These checkers decide whether a run proves anything, and not whether the system is correct."""
 
 
 def run_job(settings: WorkerSettings, job: Job) -> Record:
@@ -217,10 +217,10 @@ def _interrupting_after(seconds: float) -> Iterator[None]:
 
 
 def verdict_in_campaign(run: RunResult, task: Task) -> str:
-    """Return the word by which a campaign counts a run, according to ``RULES``."""
+    """Return the verdict by which a campaign counts a run, according to ``RULES``."""
     if not isinstance(overall := run.overall, Inconclusive):
         return run.word
-    is_random = task.is_random or (task.is_extra and not task.live)  # A seed chooses a whole world.
+    is_random = task.is_random or (task.is_extra and not task.live)  # A seed chooses all settings.
     rule = RULES[overall.cause]
     match rule.tolerance:
         case Tolerance.IN_ANY_RUN:

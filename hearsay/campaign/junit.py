@@ -20,7 +20,7 @@ _TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "e
 def junit(summary: Summary, tasks: Sequence[Task], findings: CampaignResults) -> bytes:
     """Return the results of a campaign as the contents of a JUnit file.
 
-    Runs without a verdict are errors, so that nobody errors them for passed tests. Known
+    Runs without a verdict are errors, so that nobody mistakes them for passed tests. Known
     failures, runs in which no fault took effect, and tolerated inconclusive runs count as
     skipped.
     """

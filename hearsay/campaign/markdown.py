@@ -1,7 +1,7 @@
-"""Write the results of a campaign for CI: a summary as Markdown, and JUnit XML.  No I/O.
+"""Write the summary of a campaign as Markdown, for CI.  No I/O.
 
-A system under test may say anything.  So its words stand only in code spans and code blocks, where
-no markup, HTML, link or @mention takes effect, and never in a table, where a "|" would.
+A system under test may say anything.  So its output stands only in code spans and code blocks,
+where no markup, HTML, link or @mention takes effect, and never in a table, where a "|" would.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ def _truncate_section(parts: Iterable[str]) -> Iterator[str]:
 
 
 def _escape(text: str) -> str:
-    """Escape the user's own words; an address in them still becomes a link."""
+    """Escape the user's own text; an address in it still becomes a link."""
     escaped = re.sub(r"[\\`*_\[\]<>|~&$]", r"\\\g<0>", _sanitize_line(text))
     return escaped.replace("@", "@\N{ZERO WIDTH SPACE}")
 

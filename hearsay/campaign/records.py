@@ -241,13 +241,13 @@ class CampaignResults:
 
 
 class CampaignDirectory:
-    """The files of one campaign, locked: only one process at a time can conduct it."""
+    """The files of one campaign, locked: only one process at a time can run it."""
 
     def __init__(self, path: Path) -> None:
         """Lock the existing directory ``path``.
 
         Raises:
-            CampaignLocked: Another process conducts this campaign.
+            CampaignLocked: Another process runs this campaign.
             EnvironmentFailure: The directory cannot be opened.
         """
         self.path = path

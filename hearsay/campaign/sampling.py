@@ -1,9 +1,9 @@
 """Choose the options of a campaign's live runs, in the order that covers most.  No I/O.
 
-A few minutes hold only some dozens of live runs, too few to leave them to chance.  So *themes*,
-mixes of faults that have often found bugs, take turns by their weights; and each other option gets
-the value that is most overdue, given how often it was tried alone and with the run's other values.
-That is the greedy way to a covering array (Cohen et al. 1997, "The AETG system").
+A few minutes hold only some dozens of live runs, too few to leave them to chance.  So *mixes* of
+faults that have often found bugs take turns by their weights; and each other option gets the value
+that is most overdue, given how often it was tried alone and with the run's other values. That is
+the greedy way to a covering array (Cohen et al. 1997, "The AETG system").
 
 A campaign file may name a *pool* of faults instead.  Its runs then try all of those soon.
 """
@@ -49,7 +49,7 @@ LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
 _RUN_DURATIONS_S: Final = (18, 18, 26, 18, 26, 45)
-"""The lengths of a theme's runs, in turn; ``sizing`` lengthens them for a slow system."""
+"""The lengths of a mix's runs, in turn; ``run_durations`` lengthens them for a slow system."""
 
 
 class Choices(Struct, frozen=True, kw_only=True):
@@ -227,6 +227,7 @@ class _Sampler:
 
     def next_run(self) -> dict[str, str]:
         mixes, values = self._mixes, self._choices.values
+        # Sainte-Laguë apportionment: the mixes get runs in proportion to their weights.
         number = min(
             range(len(mixes)), key=lambda n: (1 + 2 * self._mix_counts[n]) / mixes[n].weight
         )

@@ -14,7 +14,7 @@ _ProbeKey: TypeAlias = tuple[int | None, OptionValue | None]
 
 
 class StartupTracker:
-    """What the runs so far say.  A value is a *suspect* if no run that had it could be made."""
+    """Tracks which runs could start.  A value is a *suspect* if no run that had it could."""
 
     def __init__(self, tasks: Sequence[Task], findings: CampaignResults) -> None:
         self._findings = findings

@@ -332,7 +332,7 @@ def _missing_failovers(
 def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Iterator[str]:
     """Say in which ways the runs have tested too little.
 
-    Each world counts by itself; otherwise the many simulated runs would hide the few live ones.
+    Live runs count separately; otherwise the many simulated runs would hide the few live ones.
     """
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():

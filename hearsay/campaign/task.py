@@ -32,7 +32,7 @@ class Task(Struct, frozen=True, kw_only=True):
     """One run of a campaign.
 
     Attributes:
-        number: Its place in the campaign, which identifies its result.
+        number: Its index in the campaign, which identifies its result.
         given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
         choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
             them.
@@ -108,7 +108,11 @@ class Task(Struct, frozen=True, kw_only=True):
         return apply_schedule(options, load_catalogue(options))
 
     def command(self) -> str:
-        """Return the command line that makes this run outside the campaign."""
+        """Return the command line that makes this run outside the campaign.
+
+        Raises:
+            BadInput: The system cannot be loaded with these options.
+        """
         if self.live:
             return command_for(self.options(), self.system())
         seeds = f"{self.seed}..{self.seed}"

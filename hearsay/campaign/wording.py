@@ -13,7 +13,7 @@ from hearsay.histories.formatting import format_count
 
 
 def headline(summary: Summary) -> str:
-    """Return the verdict and the ``describe_results``."""
+    """Return the verdict, followed by the sentence from ``describe_results``."""
     labels = {KNOWN: "Known failures only", "environment": "The environment failed"}
     return (
         f"{labels.get(summary.verdict, summary.verdict.capitalize())}: {describe_results(summary)}"

@@ -12,8 +12,6 @@ from hearsay.base.spelling import did_you_mean
 from hearsay.cli.help import help_of, usage_of
 from hearsay.runs.limits import check_number
 
-# What all commands have in common: their help, their limits on numbers, and mistyped names.
-
 
 def install_command_classes(parent: typer.Typer) -> None:
     """Make every command and group below ``parent`` a ``CheckedCommand`` or a ``CommandGroup``."""

@@ -1,4 +1,4 @@
-"""How a command ends early: an exception becomes one line and an exit code; Ctrl-C is noted."""
+"""Turn the exception that ends a command into one line and an exit code."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The console through which all text for people is printed, and its tables.
+"""The console through which all text for people is printed.
 
 Histories, logs and users' programs contain untrusted text: an escape sequence in it could clear
 the screen, and a carriage return or a direction mark could hide what was printed.

@@ -22,7 +22,7 @@ LATENESS_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
 
 SHIFT_MAX: Final = Nanos(1_500_000_000)
-"""The most that a triggered fault ends late: the pause that a drawn schedule leaves after it."""
+"""The most that a triggered fault ends late: the pause that a random schedule leaves after it."""
 
 
 class FaultScheduler:

@@ -31,7 +31,7 @@ class NemesisRunner:
 
     Args:
         driver: Receives the result of each step.
-        parts: Those of the system into which the faults are injected.
+        parts: The interfaces through which faults act on the system.
         schedule: The faults, by number.
         rng: Chooses the nodes that a fault hits.
         now: Returns the time of the run.

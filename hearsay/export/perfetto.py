@@ -1,4 +1,4 @@
-"""Export a run's timeline: for ui.perfetto.dev and chrome://tracing, and for ShiViz.
+"""Export a run's timeline for ui.perfetto.dev and chrome://tracing.
 
 The format is Google's "Trace Event Format" (JSON). Operations, faults and roles are shown as bars,
 terms and log positions as counters, and all other node events as marks at one instant.

@@ -38,7 +38,7 @@ SIMILAR_RUNS_MAX: Final = 10
 
 
 class RaftSimulator(Simulator):
-    """Simulates the built-in cluster; options that a task leaves open are drawn from its seed."""
+    """Simulates the built-in cluster; options that a task leaves open are sampled from its seed."""
 
     def validate(self, task: Task) -> None:
         mutant_of(_plan(task).options)

@@ -55,7 +55,7 @@ class MachineRecord(Struct, frozen=True, kw_only=True):
 
 
 class VirtualClock(RunClock):
-    """The time of a run in a machine, as far as the machine has told it."""
+    """The time of a run in a machine, as far as the machine has reported it."""
 
     def __init__(self) -> None:
         self.origin_ns = START_NS
@@ -134,6 +134,10 @@ def replay_until(
 
     Return the output and the exit code of the shell ``command``, if it ran then (no code if it did
     not end in time); and the digests of the files that were read.
+
+    Raises:
+        BadInput: The run cannot be read.
+        EnvironmentFailure: The machine cannot be run.
     """
     original = read_machine(run)
     request = _guest_request(run, original.plan, stop_on_violation=original.stop_on_violation)

@@ -26,7 +26,7 @@ _READ_BYTES_MAX: Final = 1 << 16
 
 
 class InotifyWatcher:
-    """Tells ``on_change``, in the running event loop, of each file that changes under ``root``.
+    """Notifies ``on_change``, in the running event loop, of each file that changes under ``root``.
 
     A file changes when it is created, written, renamed or deleted.  Linux does not report writes
     to mapped memory.  Links are not followed.

@@ -28,6 +28,10 @@ def run_isolated(
     """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.
 
     ``directory`` is that of the run.
+
+    Raises:
+        OSError, EnvironmentFailure: The namespaces cannot be made, or the child died.
+        BaseException: Whatever ``live`` raised.
     """
 
     def work(notify: Notify) -> T:
@@ -40,7 +44,7 @@ def run_isolated(
 
 
 def dispatch_update(watcher: Watcher, update: bytes | tuple[Phase, Nanos]) -> None:
-    """Tell ``watcher`` what a ``ForwardingWatcher`` has told."""
+    """Pass on to ``watcher`` an update that a ``ForwardingWatcher`` has sent."""
     if isinstance(update, bytes):
         watcher.on_event(decode_event(update))
     else:
@@ -49,7 +53,7 @@ def dispatch_update(watcher: Watcher, update: bytes | tuple[Phase, Nanos]) -> No
 
 @dataclass(frozen=True, slots=True)
 class ForwardingWatcher:
-    """A watcher that tells another process what it sees."""
+    """A watcher that sends its updates to another process."""
 
     send: Notify
 

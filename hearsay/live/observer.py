@@ -20,7 +20,7 @@ from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.system import overrides
 
 POLL_INTERVAL_S: Final = 0.005
-"""The resolution of the stamps.  A look costs the same however much the nodes have logged."""
+"""The resolution of the timestamps.  A poll costs the same however much the nodes have logged."""
 
 LEADER_INTERVAL_S: Final = 0.25
 
@@ -51,7 +51,7 @@ class Observer:
 
     @asynccontextmanager
     async def watching_leader(self, notify: Callable[[str], None]) -> AsyncIterator[None]:
-        """Ask the system now and then which node leads, and ``notify`` each answer."""
+        """Ask the system now and then which node leads, and pass each answer to ``notify``."""
         async with _periodically(partial(self.poll_leader, notify), LEADER_INTERVAL_S):
             yield
 

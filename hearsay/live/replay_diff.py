@@ -22,6 +22,9 @@ def first_difference(
 
     The journal is compared first, then the nodes' logs.  If the replay has stopped at ``until_ns``,
     only the journal up to that time counts.
+
+    Raises:
+        BadInput, HistoryError: A file of either run cannot be read.
     """
     for file in (original.journal, *(original.logs().values() if until_ns is None else ())):
         name = file.relative_to(original.path)
@@ -51,7 +54,12 @@ def _lines_until(run: RunDirectory, until_ns: int) -> int:
 
 
 def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:
-    """Name what has changed since a run; ``files`` are those that its replay has read."""
+    """Name what has changed since a run; ``files`` are those that its replay has read.
+
+    Raises:
+        BadInput: The run cannot be read.
+        EnvironmentFailure: The kernel is not available.
+    """
     record = read_machine(original)
     if digest_of(original.journal) != record.journal:
         yield "the original's journal"

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 TICK_NS: Final = 100_000_000
 STALL_MIN_NS: Final = 1_000_000_000
-"""The loop reads its clock at least at each beat, so a gap of this length is a *stall*."""
+"""The loop reads its clock at least at each tick, so a gap of this length is a *stall*."""
 
 
 class RunLoop(HostLoop):

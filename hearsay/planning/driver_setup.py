@@ -50,6 +50,9 @@ def make_driver(
     """Return the driver of a new run; a ``script`` replaces the workload's generator.
 
     ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
+
+    Raises:
+        BadInput: An option is wrong.
     """
     has_final_reads = script is None or script.final_reads
     time_limit = Nanos(int(options.time_s * 1e9))
@@ -62,9 +65,8 @@ def make_driver(
             quiet=Nanos(round(workload.quiet_s * 1e9) if has_final_reads else 0),
             recovery_max=recovery_max,
             reconnect_ops=client_options_of(options).reconnect_ops,
-            reaction_max_ns=round(
-                1.5e9 * (options.stall_max_s or 0)
-            ),  # Or no fault would show one.
+            # A fault must outlast ``stall_max_s`` to reveal a stall.
+            reaction_max_ns=round(1.5e9 * (options.stall_max_s or 0)),
             failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
             keeps_durations=options.fault_time is not None,

@@ -39,10 +39,10 @@ def plan_faults(
     pace: Pace | None = None,
     leader_first: bool = True,
 ) -> Schedule:
-    """Return the schedule of faults for a run, drawn from its seed or read from its file.
+    """Return the schedule of faults for a run, sampled from its seed or read from its file.
 
     ``catalogue`` has the faults of its system.
-    Unless ``pace`` or the options fix the times, drawn faults are paced by the system's progress.
+    Unless ``pace`` or the options fix the times, random faults are paced by the system's progress.
 
     Raises:
         BadInput: A kind of fault is unknown, or impossible in this system or time; or the

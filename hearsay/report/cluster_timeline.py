@@ -1,4 +1,4 @@
-"""Piece together the life of each node of any system, from the best record of each fact.
+"""Piece together the timeline of each node of any system, from the best record of each fact.
 
 Starts and ends come from the harness's observations, else from the node's trace, else from the
 journal.  Roles come from the trace, else from polls, else from ``leader()``.  Terms and commit

@@ -1,4 +1,4 @@
-"""Find the steps of a dependency cycle, and draw them as SVG, with arrows between steps.
+"""Draw a dependency cycle as SVG, with arrows between the steps of its transactions.
 
 The transactions stand one below the other, so that any cycle fits a narrow window. Arrows lead down
 on the right, and the one that closes the cycle leads back up on the left::

@@ -60,6 +60,9 @@ def narrative_of(
 
     These are the operations on the failing keys that may have taken effect, the faults, the nodes'
     restarts, changes of role and log lines, and the messages that were lost or name a lost element.
+
+    Raises:
+        HistoryError: The record of messages cannot be read.
     """
     if (span := span_of(anomaly, history)) is None:
         return None
@@ -94,7 +97,7 @@ def narrative_of(
 
 
 def abridged(narrative: Narrative) -> Narrative:
-    """Return ``narrative`` with long stretches of similar lines cut down to their two ends."""
+    """Return ``narrative`` with long sequences of similar lines cut down to their two ends."""
     lines = list(
         _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else it.source))
     )

@@ -164,7 +164,7 @@ class NodeLogs:
         return port[0] if peer is None else f"{port[0]}[{peer}]"
 
     def _parse_json_line(self, arrived: Nanos, text: str) -> tuple[Nanos, str] | None:
-        """Return the exact time and the words of a line in the built-in cluster's format."""
+        """Return the exact time and the message of a line in the built-in cluster's format."""
         try:
             fields = json.loads(text) if text.startswith('{"time"') else None
         except (ValueError, RecursionError):
@@ -174,9 +174,8 @@ class NodeLogs:
                 more.pop("logger", None)
                 extras = " ".join(f"{name}={it}" for name, it in more.items() if it is not None)
                 at -= self._origin_ns
-                is_plausible = (
-                    arrived == FOREVER or 0 <= arrived - at < SECOND
-                )  # Clocks may be faulty.
+                # Clocks may be faulty.
+                is_plausible = arrived == FOREVER or 0 <= arrived - at < SECOND
                 formatted = f"{level}: {message}" + (f" ({extras})" if extras else "")
                 return Nanos(at) if is_plausible else arrived, formatted
             case _:

@@ -82,7 +82,7 @@ class AnomalyView:
     """An anomaly as the page shows it.
 
     Attributes:
-        number: Its place on the page, counted from 0.
+        number: Its position on the page, counted from 0.
         is_first: True if it is the first of its kind.
         checker: The checker that found it.
         rule: The rule that it breaks.

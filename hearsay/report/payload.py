@@ -304,8 +304,8 @@ def _fault_summary(kind: str) -> str:
 def faults_payload(faults: Sequence[FaultWindow], end_ns: int) -> list[dict[str, Json]]:
     """Return the faults as JSON objects with descriptions; end times are capped at ``end_ns``.
 
-    ``cuts`` are the links that a fault names.  If it ``degrades``, they are not cut but suffer
-    that; and if it names none, all links of its nodes do.
+    ``cuts`` are the links that a fault names.  If it ``degrades``, they are degraded instead of
+    cut; if it names none, all links of its nodes are.
     """
     return [_fault_payload(number, fault, end_ns) for number, fault in number_faults(faults)]
 

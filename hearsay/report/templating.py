@@ -36,7 +36,7 @@ def jinja_environment(package: str, **filters: Callable[..., Any]) -> Environmen
 
 @cache
 def read_static(package: str, name: str) -> str:
-    """Return the text of a file in the folder ``read_static`` of ``package``."""
+    """Return the text of a file in the folder ``static`` of ``package``."""
     return (files(package) / "static" / name).read_text(encoding="utf-8")
 
 

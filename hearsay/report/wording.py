@@ -1,4 +1,4 @@
-"""Put values, operations and times into words for people, and break lines between words.
+"""Put values, operations and times into words for people.
 
 Unprintable characters (controls, lone surrogates, characters that reorder a line) appear as
 escapes. A truncated text ends with its original length. HTML escaping is left to the templates.

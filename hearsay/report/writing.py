@@ -1,4 +1,4 @@
-"""Write the report of a checked run, or of a history that belongs to no stored run."""
+"""Store the verdict of a checked run, with its diagnoses, and write its report."""
 
 from __future__ import annotations
 
@@ -185,7 +185,11 @@ def _narrative(run: RunDirectory, analysis: Analysis) -> Narrative | None:
 
 
 def messages_of(analysis: Analysis) -> Messages:
-    """Return the messages that were sent near the violations of a run, or else near its faults."""
+    """Return the messages that were sent near the violations of a run, or else near its faults.
+
+    Raises:
+        UserCodeFailed: The system's inspector has a bug.
+    """
     times_ns = _violation_times_ns(analysis) or dict.fromkeys(
         fault.began for fault in analysis.history.faults
     )

@@ -1,4 +1,4 @@
-"""A smaller version of a live run, and the moves that derive it from a run that failed."""
+"""A smaller version of a live run, and the reductions that derive it from a run that failed."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from hearsay.shrinking.simplification import (
 )
 
 KEEP: Final = "keep"
-"""The name of the moves that keep some faults and drop the others."""
+"""The name of the reductions that keep some faults and drop the others."""
 IDLE_NS: Final = 3 * SECOND
 """When faults are dropped, the gaps that they leave are first closed to this length."""
 DURATION_MIN_NS: Final = 500 * MS
@@ -97,8 +97,8 @@ def reductions(
 ) -> dict[Reduction, tuple[Candidate, ...]]:
     """Return the ways to simplify a candidate that failed, the most promising first.
 
-    A move has several forms, to be tried in turn, where only a trial can tell whether a fault must
-    hit the same node or the same role, and whether it must come at the same time.
+    A reduction has several variants, to be tried in turn, where only a trial can tell whether a
+    fault must hit the same node or the same role, and whether it must come at the same time.
     """
     variants = {
         Reduction(KEEP, kept): tuple(
@@ -144,7 +144,7 @@ def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, 
 def _keep_faults(
     failed: Candidate, timing: ViolationTiming, kept: Sequence[int]
 ) -> Iterator[Candidate]:
-    """Yield the forms of a run with only the ``kept`` faults, which ends after the violation."""
+    """Yield the variants of a run with only the ``kept`` faults, which ends after the violation."""
     began = {index: timing.began[number] for index, number in enumerate(kept)}
     steps = [failed.steps[number] for number in kept]
     steps = [_shorten_trigger(step, steps, began) for step in steps]
@@ -217,7 +217,7 @@ def _with_step(candidate: Candidate, index: int, step: TimedFault) -> Candidate:
 
 
 def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
-    """Shorten every stretch without a fault to ``idle_ns``; overlaps stay as they are."""
+    """Shorten every interval without a fault to ``idle_ns``; overlaps stay as they are."""
     steps = []
     busy_ns = 0
     saved_ns = 0

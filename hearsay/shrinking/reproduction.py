@@ -56,7 +56,11 @@ def describe_size(candidate: Candidate) -> str:
 
 
 def command_of(options: RunOptions, schedule: Path) -> str:
-    """Return the command that makes a run with these options and the faults in that file."""
+    """Return the command that makes a run with these options and the faults in that file.
+
+    Raises:
+        BadInput: The system cannot be loaded with these options.
+    """
     options = replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule))
     return command_for(options, system_for(options))
 
@@ -81,6 +85,9 @@ def pytest_file(
 
     It names the user's files relative to ``folder``, so it works in another checkout, too.  If it
     ``is_local`` on this machine, perhaps outside the project, it also knows where ``folder`` is.
+
+    Raises:
+        BadInput: The system cannot be loaded with these options.
     """
     # Nobody can tell which settings are paths, so they and modules need the current directory.
     relative = (text for text in options.settings.values() if not text.startswith("/"))

@@ -7,8 +7,8 @@ Laws:
 
 1.  One failure is enough to go on from a candidate, but it may have been luck. While simpler ones
     pass, the candidate is tried again, and it is given up if it fails too seldom.
-2.  One pass proves little. Moves are tried in turn, promising ones more often, and each the more
-    often the more seldom the candidate fails that it simplifies.
+2.  One pass proves little. Reductions are tried in turn, promising ones more often.  The lower a
+    candidate's failure rate, the more tries each of its reductions gets.
 3.  The result's rate is measured by trials that began after it was chosen. Those that led to the
     choice would flatter it.
 4.  A trial without a verdict counts neither as a failure nor as a pass.
@@ -30,13 +30,13 @@ from hearsay.shrinking.candidate import KEEP, Candidate, Reduction, ViolationTim
 MEASUREMENTS: Final = 5
 """The number of fresh trials that measure how often the result fails."""
 TRIES_MAX: Final = 12
-"""A move is tried at most this many times, unless it drops or weakens a single fault."""
+"""A reduction is tried at most this many times, unless it drops or weakens a single fault."""
 REPRODUCE_TRIES_MAX: Final = 20
 """The search ends if nothing has failed again, and the original has passed this many times."""
 
 _FAILURES_TO_CONFIRM: Final = 3
 _MISS_PROBABILITY: Final = 0.1
-"""The accepted chance of giving up a move that fails as often as the candidate it simplifies."""
+"""The accepted chance of giving up a reduction that fails as often as its base candidate."""
 
 
 class LiveTrial(NamedTuple):
@@ -66,7 +66,7 @@ class TrialCounts:
 
 @dataclass(slots=True, eq=False)
 class _SearchNode:
-    """A candidate, the move that first led to it, and what its trials have shown."""
+    """A candidate, the reduction that first led to it, and what its trials have shown."""
 
     candidate: Candidate
     faults: tuple[int, ...]
@@ -79,7 +79,7 @@ class _SearchNode:
     measured: TrialCounts = field(default_factory=TrialCounts)
     reductions: dict[Reduction, tuple[Candidate, ...]] = field(default_factory=dict)
     misses: Counter[Reduction] = field(default_factory=Counter)
-    """For each move, the trials that are under way or did not fail."""
+    """For each reduction, the trials that are under way or did not fail."""
 
     def lineage(self) -> Iterator[_SearchNode]:
         one: _SearchNode | None = self
@@ -196,7 +196,7 @@ class LiveSearch:
 
     def _expand(self, node: _SearchNode, timing: ViolationTiming) -> None:
         def canonical(reduction: Reduction) -> Reduction:
-            """Name the kept faults as the original does, so that descendants know the move."""
+            """Name the kept faults as the original does, so that descendants know the reduction."""
             if reduction.name != KEEP:
                 return reduction
             return Reduction(KEEP, tuple(node.faults[index] for index in reduction.args))
@@ -208,7 +208,7 @@ class LiveSearch:
         }
 
     def _base(self) -> _SearchNode:
-        """Return the candidate to go on from; a move may simplify it without changing its size."""
+        """Return the candidate to go on from; a reduction may simplify it but keep its size."""
         reproducible = (one for one in self._nodes.values() if one.is_reproducible)
         return min(reproducible, key=lambda one: (one.candidate.size, -len(list(one.lineage()))))
 
@@ -232,24 +232,25 @@ class LiveSearch:
             misses = _misses(base, reduction)
             if len(variants[0].steps) < len(base.faults):
                 # A needless fault stays for good if dropping just that one is given up by bad luck.
-                # And perhaps only one of the move's forms can fail, so each gets its own tries.
+                # And perhaps only one of the variants can fail, so each gets its own tries.
                 is_last_chance = len(variants[0].steps) == len(base.faults) - 1
                 limit = tries * (1 + len(variants)) if is_last_chance else tries
                 penalty = _superset_misses(base, reduction)
             elif variants[0].severity < base.candidate.severity:
                 limit, penalty = 2 * tries, 0  # As for the last chance to drop a fault.
-            else:  # Such a move is of use only if it fails often.
+            else:  # Such a reduction is of use only if it fails often.
                 limit = tries // 2
                 penalty = 0 if reduction.name == KEEP else 2
             if misses < max(limit, len(variants)) and (
                 base.counts.failures or reduction.name == KEEP
             ):
+                # The offset softens the ranking: rank 8 gets half as many trials as rank 0.
                 costs[reduction] = (1 + misses + penalty / 2) * (rank + 8)
         return min(costs, key=costs.__getitem__, default=None)
 
 
 def _misses(base: _SearchNode, reduction: Reduction) -> int:
-    """Count the vain trials of a move, also on the ancestors for which it meant the same."""
+    """Count a reduction's trials that did not fail, also on ancestors where it meant the same."""
     return sum(
         one.misses[reduction]
         for one in base.lineage()

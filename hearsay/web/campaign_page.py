@@ -32,7 +32,7 @@ def render_campaign_page(summary: Summary) -> str:
     return render(
         "summary.html",
         summary=summary,
-        wording=wording,
+        wording=wording,  # The template calls the functions of this module by name.
         cells=[cell for cell in summary.table if cell.has_runs],
         verdicts=(*VERDICTS, NOT_RUN),
         words=_VERDICT_LABELS,

@@ -1,4 +1,4 @@
-"""The contents of the web pages, and the files of the store that they may show."""
+"""The contents of the web pages that show one run, or compare two."""
 
 from __future__ import annotations
 

@@ -54,7 +54,7 @@ class Progress(Struct, frozen=True, kw_only=True):
         seconds: One pair for each recent second: the number of ok operations, and whether a fault
             was active.
         events: The latest faults and notes in words, the newest last.
-        checked: True if the verdict is stored, so that nothing more will come.
+        judged: True if the verdict is stored, so that nothing more will come.
     """
 
     time: int
@@ -69,7 +69,7 @@ class Progress(Struct, frozen=True, kw_only=True):
 
 
 def is_in_progress(run: RunDirectory) -> bool:
-    """Return whether a run seems to be going on: unjudged, and with a journal that still grows."""
+    """Return whether a run seems to be going on: unchecked, and with a journal that still grows."""
     try:
         mtime_s = run.journal.stat().st_mtime
     except OSError:

@@ -19,7 +19,7 @@ def render(template: str, **values: object) -> str:
 
 
 def read_static(name: str) -> str:
-    """Return a file of the folder ``read_static``."""
+    """Return a file of the folder ``static``."""
     return templating.read_static("hearsay.web", name)
 
 

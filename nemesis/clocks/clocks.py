@@ -46,7 +46,7 @@ class Clocks:
 
 
 class NodeClock:
-    """The clocks of one node's processes, over all its lives; they are right at first.
+    """The clocks of one node's processes, across restarts; they are right at first.
 
     Attributes:
         handlers: What its supervisor needs.

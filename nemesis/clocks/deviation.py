@@ -1,7 +1,7 @@
 """Compute how wrong a node's clock is at a given time, from the conditions imposed on it.
 
 As on Linux, only the wall clock jumps; a change of rate affects all clocks.  All times are
-nanoseconds; ``now`` is the true monotonic time.
+nanoseconds; ``now_ns`` is the true monotonic time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed,
 
 @dataclass(slots=True, eq=False)
 class ActiveCondition:
-    """A condition that has been active ``since_ns`` some time.
+    """A condition that has been active since the time ``since_ns``.
 
     ``last_reading`` says what the clock showed when the node last read it while the condition made
     it wrong; it is empty until then.
@@ -75,7 +75,7 @@ class Deviation:
                 self._bumped_ns += active.condition.offset_ns
 
     def at(self, now_ns: int) -> ClockState:
-        """Return the setting at ``now_ns``, or at the latest change if that is later."""
+        """Return the clock's state at ``now_ns``, or at the latest change if that is later."""
         now_ns = max(now_ns, self._changed_ns)
         wall_ns, ppm = self._bumped_ns, 0
         causes: list[ActiveCondition] = []

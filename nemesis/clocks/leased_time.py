@@ -10,7 +10,7 @@ out.  Hence:
    has ended. So a monotonic clock neither goes back nor jumps.
 3. Each request for a lease proves that the node has read its clock.
 
-The kernel goes on in true time; ``clocks.DeadlineHandler`` makes up for that.
+The kernel goes on in true time; ``DeadlineHandler`` makes up for that.
 """
 
 from __future__ import annotations

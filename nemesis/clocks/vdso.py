@@ -1,4 +1,15 @@
-"""Plan the patch that makes a process's vDSO read its clocks from a lease (see ``vdso.s``)."""
+"""Plan the patch that makes a process's vDSO read its clocks from a lease (see ``vdso.s``).
+
+The vDSO is a small library that the kernel maps into every process, and from which even Go and
+static programs get the time.  What follows its loaded segment is not needed at run time::
+
+    | headers, symbols, code | section headers, then padding to the end of the page |
+          | jumps                                       | STUB | lease | origins |
+          '---------------------------------------------^
+
+The section headers alone take about 1,000 bytes, so the stub fits even without any padding.
+It exists only for x86-64.
+"""
 
 from __future__ import annotations
 
@@ -9,17 +20,6 @@ from typing import Final, NamedTuple
 from hearsay.base.names import PPM
 from hearsay.nemesis.supervisor.elf import sections, segments, string_at
 from hearsay.system_under_test.processes.linux import TRUE_TIME_MAGIC
-
-# Plan the changes to a vDSO that make a process read its clocks from a lease (x86-64).
-#
-# The vDSO is a small library that the kernel maps into every process, and from which even Go and
-# static programs get the time.  What follows its loaded segment is not needed at run time::
-#
-#     | headers, symbols, code | section headers, then padding to the end of the page |
-#           | jumps                                       | STUB | lease | origins |
-#           '---------------------------------------------^
-#
-# The section headers alone take about 1,000 bytes, so the stub fits even without any padding.
 
 STUB: Final = bytes.fromhex(
     "f30f1efaeb2000000000000000000000f30f1efaeb3f00000000000000000000f30f1efaeb6383ff0c731bb8"

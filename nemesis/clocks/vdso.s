@@ -7,7 +7,7 @@
         .set SYS_ARCH_PRCTL, 158
         .set SYS_CLOCK_GETTIME, 228
         .set EINTR, 4
-        .set ASK, 0x48534159            # No kernel knows this request; the supervisor answers it.
+        .set REQUEST_LEASE, 0x48534159  # No kernel knows this request; the supervisor answers it.
         .set REALTIME, 0
         .set MONOTONIC, 1
         .set CLOCKS, 12
@@ -39,7 +39,7 @@ clock_gettime:                          # (edi: clock, rsi: struct timespec *)
         xor eax, eax
         ret
 1:      mov eax, SYS_CLOCK_GETTIME      # Clocks of processor time stay right.
-        mov edx, ASK
+        mov edx, REQUEST_LEASE
         syscall
         xor edx, edx
         ret
@@ -80,7 +80,7 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
         sub rsp, 16
         mov edi, MONOTONIC
         mov rsi, rsp
-        mov edx, ASK                    # Without this mark, the supervisor would answer.
+        mov edx, REQUEST_LEASE          # Without this mark, the supervisor would answer.
         mov eax, SYS_CLOCK_GETTIME
         syscall
         pop r9
@@ -90,7 +90,7 @@ read:                                   # (edi: clock) -> rax: seconds, rdx: nan
 1:      mov r10, [rip + until]
         cmp r9, r10
         jl 2f
-        mov edi, ASK
+        mov edi, REQUEST_LEASE
         lea rsi, [rip + until]
         mov eax, SYS_ARCH_PRCTL
         syscall

@@ -49,7 +49,7 @@ class _CrashPoint:
     """A crash at call no. ``count``, of which the node has made ``seen``.
 
     ``reached`` gets the call and a description of it, or ``None`` if it never came. With
-    ``tear_rng``, only the writes count that a crash can cut short, and that chooses where.
+    ``tear_rng``, only writes that can be torn count, and ``tear_rng`` chooses the offset.
     """
 
     moment: CrashMoment
@@ -187,9 +187,8 @@ def _tear_offsets(call: SystemCall) -> tuple[int, range]:
 def _write_prefix(call: SystemCall, rng: random.Random) -> int:
     """Do the beginning of a write that is being held; return the number of bytes written."""
     with suppress(OSError):  # The node has died meanwhile.
-        start, offsets = _tear_offsets(
-            call
-        )  # Only now: writes that were under way may have moved it.
+        # Only now: writes that were under way may have moved it.
+        start, offsets = _tear_offsets(call)
         if offsets:
             with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
                 return os.pwrite(file.fileno(), call.data()[: rng.choice(offsets) - start], start)

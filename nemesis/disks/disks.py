@@ -112,7 +112,7 @@ class Disks(NodeHooks):
         """Says for each node that ``start_damaged`` is starting how that went."""
         nodes.blocks_clients_until_ready = bool(self._moments)
 
-    # --- the life of a node ----------------------------------------------------
+    # --- starts and exits ------------------------------------------------------
 
     def prepare(self, node: Node) -> None:
         name, settings = node.name, self._settings

@@ -99,7 +99,7 @@ class FaultyDisk:
         return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
 
     def on_log_line(self, line: LoggedLine) -> None:
-        """Note a line of a log: the node may tell of an error long after it has happened."""
+        """Note a line of a log: the node may log an error long after it has happened."""
         if line.node == self._directory.name:
             for error in tuple(self._errors):
                 if re.search(

@@ -1,4 +1,4 @@
-"""The faults of disks: failing calls, lost power, and damaged files."""
+"""The faults of disks: failing calls, lost power, and torn writes."""
 
 from __future__ import annotations
 

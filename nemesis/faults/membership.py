@@ -1,4 +1,4 @@
-"""The faults that are methods of a system: changes of membership or leader, and its own."""
+"""The faults that change a cluster's membership or its leader."""
 
 from __future__ import annotations
 

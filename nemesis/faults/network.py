@@ -204,7 +204,7 @@ class OneWay(Partition, frozen=True, tag="partition:one-way"):
 class Shun(Partition, frozen=True, tag="partition:shun"):
     """A partition in which the leader and the target's nodes do not hear each other.
 
-    All other links work. A random ``target`` is drawn from the nodes other than the leader.
+    All other links work. A random ``target`` is sampled from the nodes other than the leader.
     """
 
     target: Target

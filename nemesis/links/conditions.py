@@ -1,8 +1,8 @@
-"""The conditions that a fault can impose on a one-way link, and their random effects.
+"""The conditions that a fault can impose on a one-way link.
 
 A condition is imposed on links and lifted again. Several may be active at the same time, and their
 effects combine. In live runs, proxies apply them to connections, bytes and calls. Simulated runs
-apply them to messages. Both draw their random numbers here.
+apply them to messages. Both get their random effects from ``sampling``.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ UNAVAILABLE: Final = 14
 
 
 class Distribution(Enum):
-    """The distribution of a latency around its base. A drawn latency is never below 0.
+    """The distribution of a latency around its base. A sampled latency is never below 0.
 
     ``UNIFORM``: base ± jitter. ``NORMAL``: the jitter is the standard deviation. ``EXPONENTIAL``: a
     random delay whose mean is the jitter is added to the base. ``PARETO``: likewise, but the delay

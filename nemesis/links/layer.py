@@ -57,7 +57,7 @@ class LinkLayer(ABC):
     """
 
     def __init__(self, endpoints: Collection[str], rng: random.Random) -> None:
-        """Make a link between any two ``endpoints``; ``rng`` draws the faults' effects."""
+        """Make a link between any two ``endpoints``; ``rng`` samples the faults' effects."""
         links = (Link(a, b) for a in endpoints for b in endpoints if a != b)
         self._states = {link: LinkState(link, rng) for link in links}
         self._active: list[_ActiveCondition] = []

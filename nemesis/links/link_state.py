@@ -105,11 +105,11 @@ class LinkState:
     """The state of one link, for the switch or for the two proxies whose connections use it.
 
     The link from A to B carries the requests on connections that A opened, and the replies on
-    connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
+    connections that B opened. Both pass through this state, so cutting it stops all traffic from A
     to B, and none from B to A.
 
     ``is_passthrough`` is true if the link passes bytes as they come. ``last_sent_s`` is the event
-    loop's time at which A last sent anything while the link was plain.
+    loop's time at which A last sent anything while ``is_passthrough`` was true.
     """
 
     __slots__ = (
@@ -224,7 +224,7 @@ class LinkState:
         return sorted({size_bytes, *(self._random_offset(size_bytes) for _ in range(splits))})
 
     def _random_offset(self, size_bytes: int) -> int:
-        """Draw a place within a message; often near its end, where the rest may still parse."""
+        """Choose an offset in a message; often near its end, where the rest may still parse."""
         return size_bytes - 1 - int((size_bytes - 1) * self.rand() ** 2)
 
     def delay_s(self, size_bytes: int, now_s: float) -> float:

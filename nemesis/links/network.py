@@ -56,7 +56,11 @@ class ProxyNetwork:
         rng: random.Random,
         root_pids: Callable[[], Mapping[str, int]],
     ) -> None:
-        """Reserve ports and make proxies; ``root_pids`` maps running nodes to their root pids."""
+        """Reserve ports and make proxies; ``root_pids`` maps running nodes to their root pids.
+
+        Raises:
+            ProxyUnavailable, OSError: The operating system has run out of ports or sockets.
+        """
         with ExitStack() as stack:
             self._ports = {
                 (node, service): stack.enter_context(closing(ReservedPort()))

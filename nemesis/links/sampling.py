@@ -24,14 +24,14 @@ REORDER_MAX_NS: Final = Nanos(1_000 * MS)
 """The longest time for which a call is held back, waiting for the next one to overtake it."""
 
 
-# --- random draws ----------------------------------------------------------------
+# --- sampling --------------------------------------------------------------------
 
 RandomFloat: TypeAlias = Callable[[], float]
 """Returns a random number, uniform in [0, 1)."""
 
 
 def sample_latency_ns(slow: Slow, rand: RandomFloat) -> int:
-    """Draw the latency that a slow link adds to one message, in nanoseconds."""
+    """Sample the latency that a slow link adds to one message, in nanoseconds."""
     latency_ns, jitter_ns = slow.latency_ns, slow.jitter_ns
     if not jitter_ns:
         return latency_ns
@@ -39,7 +39,7 @@ def sample_latency_ns(slow: Slow, rand: RandomFloat) -> int:
         case Distribution.UNIFORM:
             return latency_ns + int(jitter_ns * (2 * rand() - 1))
         case Distribution.NORMAL:
-            # Box-Muller transform. 1 - draw() is never 0, so its logarithm exists.
+            # Box-Muller transform. 1 - rand() is never 0, so its logarithm exists.
             normal = math.sqrt(-2 * math.log(1 - rand())) * math.cos(math.tau * rand())
             return max(0, latency_ns + int(jitter_ns * normal))
         case Distribution.EXPONENTIAL:

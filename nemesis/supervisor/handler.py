@@ -31,7 +31,7 @@ class Hold:
     """The call waits for ``seconds``, and ``then`` decides anew; by default it is passed on.
 
     With ``math.inf`` it waits until its process is killed. Other calls are served meanwhile.
-    It ends early when the word that it ``futex`` may have changed.
+    It ends early when the word ``futex`` may have changed.
     """
 
     seconds: float
@@ -44,7 +44,7 @@ Decision: TypeAlias = SyscallResult | Hold | None
 
 
 class Handler(Protocol):
-    """The part of a fault that decides about system calls, for one node over all its lives."""
+    """The part of a fault that decides about system calls, for one node across restarts."""
 
     @property
     def traps(self) -> Collection[Trap]:

@@ -1,4 +1,4 @@
-"""Receive the trapped calls of one life of a node, and answer them: see seccomp_unotify(2)."""
+"""Receive and answer the trapped calls of one incarnation of a node: see seccomp_unotify(2)."""
 
 from __future__ import annotations
 

@@ -38,10 +38,7 @@ SCAN_MAX_NS: Final = 16 * MS
 
 
 class _HeldCall(NamedTuple):
-    """A call that goes to ``then`` at ``due_ns`` ns, and from there to handler no.
-
-    ``handler_index``.
-    """
+    """A call that goes to ``then`` at ``due_ns``, and next to the handler at ``handler_index``."""
 
     due_ns: float
     then: Callable[[], Decision]
@@ -100,12 +97,12 @@ class Supervisors(NodeHooks):
 
 
 class Supervisor:
-    """A thread that serves all processes of one node, over all its lives.
+    """A thread that serves all processes of one node, across restarts.
 
     It must belong to an ancestor of the node, since Yama lets only those read a process's memory.
 
     Attributes:
-        filter: What the node's launcher passes to ``hand_over.submit``.
+        filter: What the node's launcher passes to ``install_filter``.
     """
 
     def __init__(
@@ -147,7 +144,7 @@ class Supervisor:
 
     @property
     def channel(self) -> int:
-        """The descriptor that the node's launcher inherits and passes to ``hand_over.submit``."""
+        """The descriptor that the node's launcher inherits and passes to ``install_filter``."""
         return self._channel.fileno()
 
     @property
@@ -193,7 +190,7 @@ class Supervisor:
             if (listener := self._listeners.get(descriptor)) is None:
                 if not self._read_inbox():
                     return False
-            elif not events & select.POLLIN:  # The last process of this life has ended.
+            elif not events & select.POLLIN:  # The last process of this incarnation has ended.
                 self._poll.unregister(descriptor)
                 self._listeners.pop(descriptor).close()
                 self._held = [held for held in self._held if held.listener is not listener]
@@ -265,10 +262,7 @@ class Supervisor:
         handler_index: int = 0,
         first: Callable[[], Decision] = lambda: None,
     ) -> None:
-        """Ask ``first``, and then the handlers from no.
-
-        ``handler_index`` on, until one answers or holds.
-        """
+        """Call ``first``, then the handlers from ``handler_index``, until one answers or holds."""
         decision: Decision = None
         if call.name == COMPAT_SYSCALL:
             reason = "it runs a 32-bit program; use a 64-bit build"

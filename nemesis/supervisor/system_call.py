@@ -23,7 +23,7 @@ SIDE_EFFECT_WINDOW_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
-"""``sync_file_range`` is not among them: it promises nothing."""
+"""``sync_file_range`` is not among them: it guarantees nothing."""
 WRITES: Final = (
     "write",
     "pwrite64",
@@ -97,8 +97,8 @@ class SystemCall:
     """A system call that waits for the supervisor's decision.
 
     Attributes:
-        name: As in ``seccomp.py``.
-        tid: The ID of the calling thread; ``/proc/<thread>`` describes it and its process.
+        name: As in ``syscalls.py``.
+        tid: The ID of the calling thread; ``/proc/<tid>`` describes it and its process.
         arguments: Six unsigned numbers of 64 bits.
         stop_on_return: A handler sets this to have the process stopped (SIGSTOP) as the call
             returns.

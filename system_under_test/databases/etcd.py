@@ -221,7 +221,7 @@ def rpc(node: Node, method: str, request: object) -> Any:
 
 
 def rpc_any(nodes: Sequence[Node], method: str, request: object) -> Any:
-    """Return the answer of the first node that obeys."""
+    """Return the answer of the first node at which the request succeeds."""
     for node in nodes[:-1]:
         with suppress(OSError, HTTPException):
             return rpc(node, method, request)
@@ -304,7 +304,7 @@ class Etcd(Replicated, Reconfigurable):
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         target = rpc(node, "maintenance/status", {})["header"]["member_id"]
-        rpc_any(nodes, "maintenance/transfer-leadership", {"targetID": target})  # Leaders obey.
+        rpc_any(nodes, "maintenance/transfer-leadership", {"targetID": target})  # Only leaders can.
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         others = [other for other in nodes if other != node]

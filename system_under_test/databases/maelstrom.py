@@ -99,7 +99,7 @@ class Client(MaelstromClient):
     def echo(self, payload: object) -> Any:
         answer = self.ask("echo", echo=payload)
         echoed = answer.field("echo", type(payload))
-        if isinstance(echoed, str) and echoed.isdecimal():  # That would pass for a client's slip.
+        if isinstance(echoed, str) and echoed.isdecimal():  # It would look like a client's bug.
             answer.reject(f"the payload was {json.dumps(payload)}")
         return echoed
 
@@ -192,7 +192,7 @@ class Maelstrom(System):
     )
     # Nodes store nothing.
     campaign = Campaign(nodes=(5,), tolerates=lambda kind: kind.startswith(("partition", "slow")))
-    # Other errors are indeterminate.
+    # Maelstrom's definite errors: all but timeout (0) and crash (13).
     clients = Clients(refusals=(1, 10, 11, 12, 14, 20, 21, 22, 30))
 
     bin: str = ""

@@ -44,9 +44,8 @@ from hearsay import (
     in_steps,
 )
 
-BUMP_VERSION = {
-    "$inc": {"version": 1}
-}  # Even a deposed primary confirms a write that changes nothing.
+# Even a deposed primary confirms a write that changes nothing.
+BUMP_VERSION = {"$inc": {"version": 1}}
 OPLOG_WINDOW_S = 10
 """Each poll reads the entries of this many seconds from the end of the oplog."""
 

@@ -105,7 +105,7 @@ class Client:
 
 async def connect(node: Node) -> Connection:
     async def ignore(_: Exception) -> None:
-        """The call that suffers from an error raises one, too."""
+        """Keep the driver from logging an error; the call that fails raises it anyway."""
 
     # A driver that reconnects would move to another node, and send buffered messages late.
     return await nats.connect(
@@ -156,7 +156,7 @@ class Nats(Replicated):
     ports = ("client", "route", "monitor")
     workloads = ("set-full", "list", "register")
     promises = "linearizable"
-    # The first: nobody got the message.
+    # NoStreamResponseError means that nobody got the message.
     clients = Clients(refusals=(NoStreamResponseError, WRONG_LAST_SEQUENCE))
     files = Files(
         durable=("jetstream/**/*",),

@@ -92,7 +92,12 @@ class Host:
         return self._node is not None
 
     def start(self) -> None:
-        """Load the durable state and start the node. Call this once."""
+        """Load the durable state and start the node. Call this once.
+
+        Raises:
+            DamagedStorage, StorageError: The simulated or the live storage cannot be loaded.
+            MalformedImage: The stored snapshot cannot be decoded.
+        """
         assert self._node is None
         self._node = self._make_node(self._storage.load(), self._clock.now())
         self._run()

@@ -21,7 +21,7 @@ from hearsay.system_under_test.processes.linux import CLONE_NEWNET, CLONE_NEWUTS
 T = TypeVar("T")
 
 HARNESS: Final = "hearsay"
-"""The name of the host from which Hearsay asks its own questions; no fault hits its links."""
+"""The name of the host from which Hearsay sends its own requests; no fault hits its links."""
 
 
 class Host:
@@ -38,7 +38,11 @@ class Host:
         self._uts_fd = os.open("/proc/thread-self/ns/uts", os.O_RDONLY)
 
     def create_sibling(self, name: str) -> Host:
-        """Make a host without any connection; the thread ends up on this one."""
+        """Make a host without any connection; the thread ends up on this one.
+
+        Raises:
+            OSError: The kernel refuses.
+        """
         unshare(CLONE_NEWNET | CLONE_NEWUTS)
         try:
             return Host(name)

@@ -57,7 +57,7 @@ class ThreadsInChild(EnvironmentFailure):
 
 
 def call_in_namespaces(work: Callable[[Notify], T], on_event: Notify = lambda _: None) -> T:
-    """Return ``work(tell)``, called in new namespaces; ``on_event`` gets here what it tells there.
+    """Return ``work(send)``, called in new namespaces; ``on_event`` gets here what it sends.
 
     ``work`` has no network, and gets the SIGINT and SIGTERM of this process.  What it changes in
     memory is lost.  Nothing that it has started is left once its answer is here.
@@ -184,9 +184,8 @@ def _enter_namespaces() -> None:
         Path("/proc/self/setgroups").write_text("deny")
         Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
         Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
-    linux.mount(
-        "none", "/", flags=linux.MS_REC_PRIVATE
-    )  # Or root's mounts would reach the machine.
+    # Or root's mounts would reach the machine.
+    linux.mount("none", "/", flags=linux.MS_REC_PRIVATE)
 
 
 def _init_main(parent_pidfd: int, work: Callable[[Notify], object], caller: Connection) -> int:

@@ -14,12 +14,8 @@ from typing import Final
 _RTM_NEWLINK, _RTM_NEWADDR, _RTM_NEWROUTE = 16, 20, 24
 _NLM_F_REQUEST_ACK, _NLM_F_CREATE_EXCL = 0x5, 0x600
 _IFF_UP, _IFF_NOARP = 0x1, 0x80
-_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_LINKINFO, _IFLA_NET_NS_FD = (
-    1,
-    3,
-    18,
-    28,
-)  # The attributes of a link.
+# The attributes of a link.
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_LINKINFO, _IFLA_NET_NS_FD = 1, 3, 18, 28
 _IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER = 1, 2, 1
 _IFA_LOCAL = 2  # An attribute of an address.
 _RTA_DST, _RTA_OIF = 1, 4  # The attributes of a route.
@@ -43,9 +39,8 @@ def add_veth(name: str, peer_name: str, peer_netns_fd: int) -> None:
     veth = _attribute(
         _IFLA_LINKINFO, _attribute(_IFLA_INFO_KIND, b"veth") + _attribute(_IFLA_INFO_DATA, peer)
     )
-    dormant = _attribute(
-        _IFLA_OPERSTATE, _IF_OPER_DORMANT
-    )  # In an unknown state it would count as running.
+    # In an unknown state it would count as running.
+    dormant = _attribute(_IFLA_OPERSTATE, _IF_OPER_DORMANT)
     _request(_RTM_NEWLINK, _ifinfomsg(name, _IFF_NOARP) + mac + dormant + veth, _NLM_F_CREATE_EXCL)
 
 

@@ -25,7 +25,7 @@ class LaunchOptions:
 
 
 class NodeHooks:
-    """Something that takes part in the life of every node.  By default it does nothing."""
+    """Callbacks around each start and exit of every node.  By default they do nothing."""
 
     def prepare(self, node: Node) -> None:
         """Get ready for a node that Hearsay runs, just before its first start."""

@@ -20,7 +20,7 @@ class _Position(NamedTuple):
 
 
 class LagTracker:
-    """Follows the indexes in the statuses of a run.  A node that never gives one need not."""
+    """Follows the indexes in a run's statuses.  Those that a node never reports are ignored."""
 
     def __init__(self) -> None:
         self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
@@ -52,7 +52,7 @@ class LagTracker:
         for name, highest in self._targets.items():
             positions = {node: it for node, it in self._positions[name].items() if node in members}
             ahead = [positions[leader]] if leader in positions else positions.values()
-            # A deposed leader may have had entries that are gone; other checkers check that.
+            # A deposed leader may have had entries that are gone; other checkers cover that.
             target = min(highest, max((it.value for it in ahead), default=0))
             for node, (value, since) in sorted(positions.items()):
                 if value < target:

@@ -1,6 +1,6 @@
-"""Start, kill and pause the nodes of a system, and tell how each one is.
+"""Start, kill and pause the nodes of a system, and track the state of each.
 
-``Nodes`` knows nothing of faults.  What must take part in a node's life is an ``NodeHooks``.
+``Nodes`` knows nothing of faults.  Injectors take part in starts and exits through ``NodeHooks``.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ CrashCallback: TypeAlias = Callable[[str, str, tuple[str, ...], int | str | None
 
 
 class State(Enum):
-    """How a node is.  Clients connect only to one that is ``SERVING`` or ``PAUSED``."""
+    """The state of a node.  Clients connect only to one that is ``SERVING`` or ``PAUSED``."""
 
     DOWN = auto()
     STARTING = auto()
@@ -123,10 +123,10 @@ class Nodes:
 
     Attributes:
         holds: The reasons for which nodes must not be started.
-        hooks: They are asked in this order; the first one's ``start`` surrounds the others'.
-        on_death: Is told of each crash, while the run lasts.
-        on_start: Is told of each new process, before that is ready.
-        on_starting: Is told when a node restarts by itself, and when any start is over.
+        hooks: They are called in this order; the first one's ``start`` surrounds the others'.
+        on_death: Called for each crash, while the run lasts.
+        on_start: Called for each new process, before that is ready.
+        on_starting: Called when a node restarts by itself, and when any start is over.
         skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
         restart_timeout_min_s: The least time limit for coming back after a fault.
         is_set_up: True once the first start is over.
@@ -161,7 +161,12 @@ class Nodes:
         self._early_death: UnexpectedExit | None = None
 
     async def add(self, nodes: Sequence[Node]) -> None:
-        """Ask the system how to run or reach each of ``nodes``, without starting them."""
+        """Ask the system how to run or reach each of ``nodes``, without starting them.
+
+        Raises:
+            BadInput: ``System.user`` does not exist, or cannot reach a node's directory.
+            UserCodeFailed: A method of the system failed.
+        """
         self._members = {node.name: _Member(node, State.DOWN) for node in nodes}
         await wait_all(map(self._prepare, self._members.values()))
 
@@ -330,7 +335,7 @@ class Nodes:
     async def kill(self, *nodes: NodeId) -> None:
         """Kill ``nodes`` side by side.
 
-        Raise ``ProcessControlError`` or ``UserCodeFailed`` if not.
+        Raise ``ProcessControlError`` or ``UserCodeFailed`` if that fails.
         """
         await wait_all(map(self._kill, nodes))
 
@@ -339,13 +344,17 @@ class Nodes:
         await self.kill_process(node)
 
     async def kill_process(self, node: NodeId) -> None:
-        """Kill the present process of ``node``, but not the start that may have launched it."""
+        """Kill the present process of ``node``, but not the start that may have launched it.
+
+        Raises:
+            ProcessControlError: The process survives, or its port stays open.
+            UserCodeFailed: A method of the system failed.
+        """
         member = self._members[node]
         self._polling.end(node)
         was_running = member.running
-        member.transition(
-            "end"
-        )  # Beforehand: a kill that fails may have ended the node all the same.
+        # Beforehand: a kill that fails may have ended the node all the same.
+        member.transition("end")
         if overrides(self.guarded.system, "kill") and was_running:
             if member.process is not None:
                 member.process.expect_exit()
@@ -356,6 +365,11 @@ class Nodes:
         await self._wait_for_port_closed(node)
 
     async def terminate(self, node: NodeId) -> None:
+        """Send SIGTERM to ``node``, and kill it if it does not end.
+
+        Raises:
+            ProcessControlError: The process survives, or its port stays open.
+        """
         member = self._members[node]
         assert member.process is not None, "the catalogue refuses it for nodes that run elsewhere"
         await _cancel_start(member)
@@ -405,6 +419,11 @@ class Nodes:
             await member.process.pause()
 
     async def resume(self, node: NodeId) -> None:
+        """Let ``node`` run again, if it is paused.
+
+        Raises:
+            UserCodeFailed: A method of the system failed.
+        """
         member = self._members[node]
         if member.state not in (State.PAUSED, State.PAUSED_STARTING):
             return
@@ -519,7 +538,7 @@ class Nodes:
         if not member.running:
             self._polling.end(node)
             if member.process is not None:
-                await member.process.wait()  # Its last exit is checked by what it had suffered.
+                await member.process.wait()  # Earlier faults must explain its last exit.
             member.has_died = False
             before = member.node
             member.node = replace(member.node, starts=member.node.starts + 1)
@@ -648,7 +667,7 @@ def _chown_files(node: Node, user: str) -> None:
 
 
 def record_restart(node: Node) -> None:
-    """Mark the end of the node's previous life, if it wrote events.  Raises EnvironmentFailure."""
+    """Mark the end of the last incarnation, if it wrote events.  Raises EnvironmentFailure."""
     with wrap_os_errors(node.trace):
         if node.trace.exists() and node.trace.stat().st_size:
             with node.trace.open("ab") as file:
@@ -665,7 +684,7 @@ def _require_launched(node: str, lines: Sequence[str]) -> None:
 
 
 async def _hangs_up(node: Node) -> bool:
-    """Return whether the port of ``node`` closes a new connection at once, without a word.
+    """Return whether the port of ``node`` closes a new connection at once, without any data.
 
     Docker's published ports and SSH tunnels do that: they still accept when their node is dead.
     """

@@ -59,7 +59,7 @@ _EXHAUSTED: Final = object()
 
 
 class PolledNode(Protocol):
-    """A node, and how it is now."""
+    """A node, and its current state."""
 
     node: Node
 
@@ -75,7 +75,7 @@ class _Incarnation:
     """The polling of one node from a start to its end.
 
     Attributes:
-        status: Its answer to the latest question, if it gave one.
+        status: Its answer to the latest poll, if it gave one.
         leader_since_ns: When it began to say that it leads.
         log_due_ns: When its log is to be read next.
         waiters: Those who want a round now; each is told when it is over.
@@ -127,7 +127,7 @@ class Poller:
             self._tasks[name] = spawn(self._poll_loop(incarnation))
 
     def end(self, node: str) -> None:
-        """Take no more answers from this life of ``node``: its next life might give them."""
+        """Take no more answers from this incarnation of ``node``: the next might give them."""
         if node in self._tasks:
             self._tasks.pop(node).cancel()
         if node in self._generators:
@@ -282,7 +282,7 @@ class Poller:
             )
 
     async def _query(self, name: str, member: PolledNode, parse: Callable[[object], T]) -> T | None:
-        """Return the answer of the method ``name``, or ``None``; an error in it ends the run."""
+        """Return the answer of the method ``name``, or ``None``; a bug in it ends the run."""
         method = self._guarded.method(name)
         try:
             if (raw := await self._call(name, member)) is None:

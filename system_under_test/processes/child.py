@@ -46,7 +46,7 @@ class UnexpectedExit:
 
     @property
     def exit_status(self) -> int | str | None:
-        """Return the exit code or the signal's name; ``None`` if we ended it for an offence."""
+        """Return the exit code or the signal's name; ``None`` if ``reject`` ended it."""
         return None if self.kill_reason else _code_or_signal(self.status)
 
     def __str__(self) -> str:
@@ -155,9 +155,8 @@ class ChildProcess:
         self._process, self._pid = process, process.pid
         self._kill_reason = ""
         self._stopped = ()
-        self._expects_exit = (
-            True  # An exit during startup raises below; it is not a ``UnexpectedExit``.
-        )
+        # An exit during startup raises below; it is not an ``UnexpectedExit``.
+        self._expects_exit = True
         self._exit_watcher = spawn(self._watch_exit(process))
         ready = False
         try:
@@ -257,7 +256,7 @@ class ChildProcess:
         Raises:
             ProcessFailed: The child is not running.
         """
-        _ = self.pid
+        _ = self.pid  # This raises if the child is not running.
         stopped = self._stopped
         self._stopped = ()
         tree.send_signal(stopped, signal.SIGCONT)
@@ -300,9 +299,8 @@ class ChildProcess:
     async def _wait(self) -> None:
         """Wait until the process started last, if any, has exited and its exit has been handled."""
         if self._exit_watcher is not None:
-            await asyncio.shield(
-                self._exit_watcher
-            )  # A cancelled caller must not cancel the watch.
+            # A cancelled caller must not cancel the watch.
+            await asyncio.shield(self._exit_watcher)
 
     def _error(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
         return ProcessFailed(f"{self.name} {problem}", self._last_log_lines(), exit_status)

@@ -1,4 +1,4 @@
-"""Make the system calls of Linux that Python lacks, and act as another user.
+"""Make the system calls of Linux that Python lacks.
 
 Python offers a call only if the headers that it was built with know it.  conda-forge builds with
 old headers, so its ``os`` has no ``pidfd_open``, whatever the kernel has.

@@ -63,12 +63,12 @@ def become_subreaper() -> None:
 
 
 def notify_ready(**fields: object) -> None:
-    """Tell the parent that this process is ready, and ``fields`` besides."""
+    """Notify the parent that this process is ready, and send it ``fields``."""
     notify_parent(ready=True, **fields)
 
 
 def notify_parent(**fields: object) -> None:
-    """Tell the parent ``fields``, by printing them as a JSON line."""
+    """Send ``fields`` to the parent, by printing them as a JSON line."""
     sys.stdout.write(json.dumps(fields, separators=(",", ":")) + "\n")
     sys.stdout.flush()
 

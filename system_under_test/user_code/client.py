@@ -318,7 +318,7 @@ class RoutedClient(OperationClient):
 def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) -> Outcome:
     """Return what the user's client returned, frozen; raise ``TypeError`` if it is no outcome.
 
-    ``sent`` has the oddities of the values in all calls so far.
+    ``sent`` has the unusual kinds of values in all calls so far.
     """
     if not isinstance(answer, Ok):
         if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):

@@ -112,7 +112,7 @@ class GuardedSystem:
         return cast("Callable[..., Any]", getattr(self.system, name))
 
     async def command(self, node: Node, nodes: Sequence[Node]) -> Command:
-        """Return the program that runs ``node``; its words and variables are all strings.
+        """Return the program that runs ``node``; its arguments and variables are all strings.
 
         Raises:
             UserCodeFailed: ``System.command`` raised, took too long, or did not return a list.
@@ -237,7 +237,7 @@ class GuardedSystem:
         return None
 
     async def presumed_leader(self, nodes: Sequence[Node]) -> str:
-        """Return the leader's name, or "".  This is only for display, so no error is an error."""
+        """Return the leader's name, or "".  This is only for display, so errors are ignored."""
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
                 answer = await self.run(self.method("leader"), nodes)
@@ -291,7 +291,7 @@ class GuardedSystem:
     async def run_client(
         self, function: Callable[..., Any], *arguments: object, thread: UserThread
     ) -> Any:
-        """Do as ``run`` for the code of a client, whose traffic suffers the faults of links."""
+        """Do as ``run`` for the code of a client, whose traffic is subject to link faults."""
         return await self._run(function, arguments, self.clients_host, thread)
 
     def job_starter(

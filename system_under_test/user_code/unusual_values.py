@@ -14,7 +14,7 @@ from hearsay.histories.call import Call, fields_of
 from hearsay.workloads.shapes import SentValue, sent_value_kinds
 
 PLAIN_TYPES: Final = frozenset({int, type(None)})
-"""The types of values that are never odd."""
+"""The types of values that are never unusual."""
 
 
 class UnusualKind(Enum):
@@ -32,7 +32,7 @@ _FLAG_INDEXES: Final[dict[object, int]] = {
 
 
 class SentKinds:
-    """The oddities in the calls so far, and what they stored; a forked process shares them."""
+    """The unusual kinds of values that calls have sent or stored so far; shared across forks."""
 
     def __init__(self) -> None:
         self._flags = mmap.mmap(-1, len(_FLAG_INDEXES))
@@ -54,7 +54,7 @@ class SentKinds:
 
 
 def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:
-    """Yield (oddity, part) for each odd part of ``values``."""
+    """Yield (kind, part) for each unusual part of ``values``."""
     for value in values:
         match value:
             case bool():

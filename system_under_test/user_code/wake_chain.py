@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 STALL_MAX_S: Final = 0.002
-"""The longest that a client which blocks can delay the news of another's answer."""
+"""The longest that a client which blocks can delay the delivery of another's answer."""
 
 
 class WakeChain:
@@ -42,7 +42,7 @@ class WakeChain:
         wake()
 
     def _advance(self) -> None:
-        """Begin a chain, or mend a broken one; and fetch what a blocked call has left lying."""
+        """Begin a chain, or restart a broken one; collect answers that a blocked call holds up."""
         self._is_starting = False
         if self._timer is not None:
             self._timer.cancel()

@@ -32,7 +32,7 @@ from hearsay.report.text import (
 from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, display_name, history_file, is_pipe
 
 _RECHECK_FLAGS: Final = frozenset({"--budget", "--json", "--store", "--report", "--system"})
-"""With only these options a run gets its own verdict again; any other leaves that one as it is."""
+"""A run's stored verdict is replaced only if the user gave no other options than these."""
 
 
 def check_target(
@@ -120,7 +120,7 @@ def check_run(
 
 
 def _explicit_flags(context: typer.Context) -> dict[str, list[str]]:
-    """Return the words of each option that the user typed, even if its value is the default."""
+    """Return the arguments of each option that the user typed, even if its value is the default."""
     flags = {}
     for parameter in context.command.params:
         source = context.get_parameter_source(parameter.name or "")

@@ -106,7 +106,7 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
 
 
 def _print_list(kinds: Sequence[_FaultInfo]) -> None:
-    """Print the kinds that work, under their means; then the others, by the reason."""
+    """Print the kinds that work, under their mechanisms; then the others, by the reason."""
     working, unsupported = defaultdict(list), defaultdict(list)
     for each in kinds:
         if each.works:

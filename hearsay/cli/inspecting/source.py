@@ -38,7 +38,7 @@ class LoadedHistory:
 
 
 def codec_of(opened: JournalHeader | None) -> Codec:
-    """Return the form of a run's workload; without a run that we know, one that guesses."""
+    """Return the codec of a run's workload; if that is unknown, a generic one for display."""
     if opened is None or not opened.workload:
         return UserCallCodec(is_for_display=True)
     try:

@@ -48,7 +48,7 @@ DEFAULT_BUDGET_S: Final = 300.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CampaignOptions:
-    """The options of ``hearsay campaign`` as they were typed; ``typed`` has those of its runs."""
+    """The options of ``hearsay campaign`` as they were typed, including those of its runs."""
 
     typed: Mapping[str, Any]
     jobs: int
@@ -105,7 +105,7 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
         summary, directory = execute_campaign(options, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
-        with suppress(HearsayError):  # The first error is the one to tell.
+        with suppress(HearsayError):  # The first error is the one to report.
             _export(options, junit_of_error(problem), markdown_of_error(problem))
         raise
     try:
@@ -118,7 +118,12 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
 def execute_campaign(
     options: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
 ) -> tuple[Summary, CampaignDirectory]:
-    """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``."""
+    """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``.
+
+    Raises:
+        BadInput: An option, the file of known failures or the user's code is wrong.
+        EnvironmentFailure: The store cannot be written, or no run can be made.
+    """
     directory, record = open_campaign(
         store, options.file, spec, text, resume=options.resume, seed=options.given.get("seed")
     )
@@ -181,7 +186,7 @@ def _make_workers(
     jobs = options.jobs or cpu_count()
     if not options.dask and options.scheduler is None:
         is_cpu_bound = any(choices.fixed.get("deterministic") for choices in record.choices)
-        if options.jobs or not record.choices or is_cpu_bound:  # A machine never waits.
+        if options.jobs or not record.choices or is_cpu_bound:  # Virtual time never waits.
             return LocalWorkers(settings, jobs, on_tick)
         if any(choices.shares_nodes for choices in record.choices):
             return LocalWorkers(settings, 1, on_tick)
@@ -203,7 +208,7 @@ def _write_results(
     coordinator: Coordinator,
     end_reason: EndReason,
 ) -> Summary:
-    """Write the tests and the summary in all its forms; return the summary.
+    """Write the tests and the summary in all formats; return the summary.
 
     ``summary.json`` is written last, because a later start reads it to tell whether the campaign
     has finished.

@@ -86,6 +86,7 @@ class CampaignProgress:
     def refresh(self) -> None:
         """Show the progress by time, or by runs if there is no time limit."""
         assert self._coordinator is not None
+        # This is the only callback while the workers are awaited, so it enforces the deadline.
         self._coordinator.check_deadline()
         seconds, limit_s = self._coordinator.elapsed_s, self._coordinator.spec.budget.seconds
         if limit_s is None:

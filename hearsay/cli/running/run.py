@@ -52,7 +52,7 @@ def make_runs(
         open_report: If true, open the last report in a browser.
 
     Raises:
-        BadInput: One of the ``raw_options`` options is wrong; the message names the option.
+        BadInput: One of ``raw_options`` is wrong; the message names the option.
     """
     console = Terminal(stderr=as_json)
     if raw_options.get("bug") == "list":
@@ -67,9 +67,8 @@ def make_runs(
             watcher=watcher,
         )
     finally:
-        tree.kill_all(
-            tree.list_tree(os.getpid())[1:]
-        )  # The user's clients may have started processes.
+        # The user's clients may have started processes.
+        tree.kill_all(tree.list_tree(os.getpid())[1:])
     if open_report and watcher.report is not None:
         open_in_browser(watcher.report, console)
     if not quiet:

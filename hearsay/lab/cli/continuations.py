@@ -26,7 +26,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import exit_code_of
 
 DEFAULT_SEEDS: Final = "0..99"
-"""The default of ``--then``: the seeds of the continuations ("futures") to try."""
+"""The default of ``--then``: the seeds of the continuations to try."""
 
 
 def run_continuations(
@@ -40,7 +40,10 @@ def run_continuations(
 ) -> ExitCode:
     """Replay a simulated run up to ``until``, then continue and check it once per seed.
 
-    Return the worst exit code of all futures.
+    Return the worst exit code of all continuations.
+
+    Raises:
+        BadInput: An option is wrong, or the run is not simulated.
     """
     if until is None:
         raise BadOption(
@@ -133,7 +136,7 @@ def _first_anomaly_name(verdict: Verdict) -> str:
 
 
 def _summary(until_s: float, continuations: Sequence[_Continuation]) -> str:
-    """Return how many futures failed, and in which ways."""
+    """Return how many continuations failed, and in which ways."""
     found = Counter(
         continuation.anomaly_name for continuation in continuations if continuation.anomaly_name
     )

@@ -1,4 +1,4 @@
-"""``hearsay replay``: run a stored run again in simulation, or other futures of it."""
+"""``hearsay replay``: run a stored run again in simulation."""
 
 from __future__ import annotations
 
@@ -29,6 +29,9 @@ def replay_simulated(
     A simulated run is repeated exactly, and the two journals are compared.  A live run is
     approximated, and the result can then be repeated exactly.  ``simulated_flag`` is
     ``--simulated``.
+
+    Raises:
+        BadInput: The run cannot be read or simulated, or ``simulated_flag`` does not apply.
     """
     console = Terminal()
     runs = RunStore(store)

@@ -23,7 +23,11 @@ CHECK_SECONDS: Final = 60.0
 def run_seeds(
     options: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int, keep: bool
 ) -> ExitCode:
-    """Run and check every seed, and return the worst exit code of all."""
+    """Run and check every seed, and return the worst exit code of all.
+
+    Raises:
+        BadInput: An option is wrong.
+    """
     try:
         count = len(parse_seeds(seeds))
     except BadInput as error:

@@ -1,4 +1,4 @@
-"""Find the messages of a run of the built-in cluster: derived from traces, or simulated again.
+"""Infer the messages of a run of the built-in cluster from its traces and its clients' log.
 
 Live nodes do not record messages, so the arrows are derived from what the traces prove: votes,
 entries pulled from a sync source, commit indices learned from the leader, and answers to clients.

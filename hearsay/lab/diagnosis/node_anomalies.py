@@ -1,4 +1,4 @@
-"""Describe a node's situation at a given moment: its role, log, sync source and faults."""
+"""Diagnose anomalies of nodes by their roles, logs, sync sources and faults at the time."""
 
 from __future__ import annotations
 

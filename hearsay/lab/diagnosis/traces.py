@@ -20,7 +20,7 @@ E = TypeVar("E", bound=NodeEvent)
 
 
 class ClusterTraces:
-    """All nodes' traces on one clock; ``self.life`` has their roles, terms and logs over time."""
+    """All nodes' traces on one clock; ``timeline`` has their roles, terms and logs over time."""
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
         self.traces = traces

@@ -1,4 +1,4 @@
-"""Choose the simulated run for a seed: as drawn, with delays by priorities, or aimed at a bug."""
+"""Choose the simulated run for a seed: unchanged, with delays by priorities, or aimed at a bug."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions
 
 Explorer: TypeAlias = Callable[[Plan], Plan]
-"""A function that turns the plan that was drawn from a seed into the one to run."""
+"""A function that turns the plan that was sampled from a seed into the one to run."""
 
 
 def unchanged(plan: Plan) -> Plan:
@@ -54,7 +54,7 @@ def explorer_of(name: str) -> Explorer:
 
 
 def plan_for_mutant(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
-    """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
+    """Sample a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
     If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
     nodes, the seed picks a bug of the zoo whose triggers are used instead.

@@ -83,7 +83,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlanDraft:
-    """The settings of a simulated run as drawn from its seed, before its faults are planned.
+    """The settings of a simulated run as sampled from its seed, before its faults are planned.
 
     Attributes:
         rare_event_probability: The probability of something unusual, such as a long delay, for each

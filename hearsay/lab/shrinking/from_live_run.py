@@ -1,8 +1,8 @@
 """Convert a live run into a simulated one with the same calls and faults.
 
 No seed repeats a live run, since threads and networks decide its timing.  But the same calls can
-be made and the same faults injected in a simulated cluster.  Everything else is drawn from a seed,
-and can be drawn again.
+be made and the same faults injected in a simulated cluster.  Everything else is sampled from a
+seed, and can be sampled again.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Store a shrunk run as a regression test: a small file that people can read and tests can run.
 
 Each step (a call or a fault) is one line.  The file determines the run completely, so the run stays
-the same when workloads change or plans are drawn differently.
+the same when workloads change or plans are sampled differently.
 """
 
 from __future__ import annotations

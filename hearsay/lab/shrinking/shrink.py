@@ -4,7 +4,7 @@ The search tries smaller plans, called candidates. It keeps a candidate if it fa
 signature. If the nodes have a planted bug, there is a second condition: the
 candidate must not be invalid with correct nodes.
 
-Much in a run depends on chance, and each step that is dropped changes all later random draws. So
+Much in a run depends on chance, and each step that is dropped changes all later random choices. So
 some candidates are also tried with a few other seeds.
 """
 
@@ -69,7 +69,7 @@ PREFERRED_CHECKERS: Final = ("raft", "linearizable")
 
 
 def failures_in(verdicts: dict[str, Verdict]) -> tuple[Signature, ...]:
-    """Return the signatures in ``verdicts``, those of ``PREFERRED_CHECKERS`` checkers first."""
+    """Return the signatures in ``verdicts``, those of ``PREFERRED_CHECKERS`` first."""
     last = len(PREFERRED_CHECKERS)
     rank = {name: index for index, name in enumerate(PREFERRED_CHECKERS)}
     return tuple(
@@ -112,7 +112,7 @@ class Shrinker:
         self._on_run = on_run
         self._cache: dict[bytes, bool] = {}
 
-    # --- the question ------------------------------------------------------------------
+    # --- trials ------------------------------------------------------------------------
 
     def fails(self, plan: Plan) -> bool:
         """Return whether ``plan`` shows the failure; if so, it becomes ``best``."""
@@ -295,7 +295,7 @@ class Shrinker:
         self._ddmin(simpler.faults_of, simpler.with_faults)
 
     def _prefer_kills(self) -> None:
-        """Try a kill for each harsher fault, with other seeds too: it changes the random draws."""
+        """Try a kill for each harsher fault, with other seeds too: it changes random choices."""
         for index, step in enumerate(simpler.faults_of(self.best)):
             if (kill := as_kill(step.fault)) is not None:
                 faults = list(simpler.faults_of(self.best))

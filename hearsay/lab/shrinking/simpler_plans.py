@@ -95,7 +95,7 @@ def with_faults(plan: Plan, faults: Iterable[TimedFault]) -> Plan:
 
 
 def with_seed(plan: Plan, seed: int) -> Plan:
-    """Return the plan with every random choice drawn from ``seed``, and so without branches."""
+    """Return the plan with every random choice sampled from ``seed``, and so without branches."""
     return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
 
 
@@ -260,7 +260,7 @@ def normalize_names(plan: Plan) -> Plan:
     return with_calls(plan, calls)
 
 
-# --- the world -----------------------------------------------------------------------------
+# --- randomness ----------------------------------------------------------------------------
 
 CONSTANT_NETWORK: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 """A network without randomness, in which every message takes one millisecond."""

@@ -1,4 +1,4 @@
-"""The checks of the built-in cluster's traces; a simulated world adds bounds to them."""
+"""The checks of the built-in cluster's traces; a simulated run adds bounds to them."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ ENTRY_BYTES_MIN: Final = 32
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Guarantees:
-    """Bounds that a cluster promises to keep; ``None`` means that there is no bound to check by.
+    """Bounds that a cluster guarantees; ``None`` means that there is no bound to check by.
 
     Attributes:
         time_limits: The time limits for electing a leader, for an isolated leader to step down, and

@@ -99,7 +99,7 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
             length = min(CHUNK_BYTES, end - offset)
             first, second = (os.pread(fd, length, offset) for fd in (one, other))
             # The kernel goes on with a readahead that the node began, up to the end of the file.
-            # Zeros in the first range may really be on the disk, and are dear to read again.
+            # Zeros in the first range may really be on the disk, and are costly to read again.
             if start and first == bytes(length):
                 os.posix_fadvise(one, offset, length, os.POSIX_FADV_DONTNEED)
             yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")

@@ -136,7 +136,7 @@ class PageCache:
                 update(self._copies[inode])
 
     def sync(self, files: Iterable[Inode], *, force: bool) -> None:
-        """Count the files as synced.  A copy that is too dear just now is left for ``catch_up``."""
+        """Count the files as synced.  A copy that is too costly now is left for ``catch_up``."""
         for inode in files:
             if (copy := self._copies.get(inode)) is not None:
                 copy.is_stale = True

@@ -76,7 +76,7 @@ async def stall_all_syncs(supplies: Sequence[PowerSupply]) -> None:
 
 
 class PowerSupply:
-    """The power of one node over all its lives: a ``Handler``.  Any thread may call its methods."""
+    """The power of one node across restarts: a ``Handler``.  Any thread may call its methods."""
 
     def __init__(self, directory: Path, files: Files, *, syncs_fail: bool = False) -> None:
         """Supply the node whose ``files`` are in ``directory``.
@@ -291,7 +291,7 @@ def _open_flags(call: SystemCall) -> int:
         case "creat":
             return os.O_WRONLY | os.O_CREAT
         case _:
-            return os.O_TRUNC
+            return os.O_TRUNC  # truncate(2) is treated as an open that truncates.
 
 
 def _mapped_inode_numbers(call: SystemCall) -> Collection[int]:

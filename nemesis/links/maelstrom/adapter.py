@@ -1,4 +1,4 @@
-"""Join one node to the router: its stdin and stdout, its greeting, and the port for its clients."""
+"""Join one node to the router: its stdin and stdout, its handshake, and the port for clients."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ HANDSHAKE_TIMEOUT_PER_NODE_S: Final = 0.3
 
 
 class StdioAdapter:
-    """The router's end of one node, through all its lives.
+    """The router's end of one node, across restarts.
 
-    The node's port is open from when it has answered all greetings until its stdout ends. So it
+    The node's port is open from when it has completed the handshake until its stdout ends. So it
     looks like any server to those who start, probe and kill it. A client sends and gets bodies
     there, one a line. A node that breaks the protocol is ended, with the reason.
     """
@@ -122,7 +122,7 @@ class StdioAdapter:
         self._write(request)
 
     def _on_handshake_reply(self, message: Message) -> None:
-        """Go on after an answer to a greeting; raise ``BadMessage`` if it is the wrong one."""
+        """Go on after a reply in the handshake; raise ``BadMessage`` if it is the wrong one."""
         if self._handshake_step == len(self._handshake):
             return
         request_type = self._handshake[self._handshake_step]["type"]
@@ -131,7 +131,7 @@ class StdioAdapter:
         with suppress(ValueError):
             answer = message.fields
         if answer.get("in_reply_to") in range(1, msg_id):
-            return  # An earlier greeting is answered again.
+            return  # An earlier request is answered again.
         if (answer.get("type"), answer.get("in_reply_to")) != (f"{request_type}_ok", msg_id):
             raise BadMessage(
                 f'must answer {request_type} with "type": "{request_type}_ok"'

@@ -1,4 +1,4 @@
-"""The ``Network`` of nodes that speak Maelstrom's protocol: a router, and a station for each."""
+"""The ``Network`` of nodes that speak Maelstrom's protocol: a router, and an adapter each."""
 
 from __future__ import annotations
 
@@ -54,7 +54,11 @@ class StdioNetwork(NodeHooks):
         clock: RunClock,
         messages_path: Path,
     ) -> None:
-        """Reserve the clients' ports, and create the file ``messages_path`` for all messages."""
+        """Reserve the clients' ports, and create the file ``messages_path`` for all messages.
+
+        Raises:
+            UnwritableHistory: The file cannot be created.
+        """
         self._addresses: dict[str, Address] = {}
         self.by_node: Final[dict[str, StdioAdapter]] = {}
         topology = {"type": "topology", "topology": network.neighbours(nodes)}

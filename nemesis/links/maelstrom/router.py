@@ -1,4 +1,4 @@
-"""The router, which delivers messages after latency and the faults of links, and its services."""
+"""The router, which delivers messages after latency and the faults of links."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ _QUOTE_MAX_BYTES: Final = 200
 
 
 class _InFlight(NamedTuple):
-    """A message under way.  It is ``due_s`` at that time of the event loop, or ``base_due_s`` if
+    """A message under way.  It arrives at the event loop's time ``due_s``, or ``base_due_s`` if
     the faults of its link end; ``sent_ns`` is on the run's clock."""
 
     due_s: float

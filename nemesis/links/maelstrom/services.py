@@ -29,7 +29,7 @@ SKEW_MAX_TICKS: Final = 5
 VERSIONS_MAX: Final = 32
 """The number of a key's recent values that ``seq-kv`` keeps for stale answers."""
 STALE_ANSWERS_MAX: Final = 3
-"""After so many stale answers about a key, ``seq-kv`` shows what was the latest at the first."""
+"""After this many stale answers about a key, a client catches up to the time of the first."""
 
 
 def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:

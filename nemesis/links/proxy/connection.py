@@ -3,13 +3,13 @@
 These laws hold for each direction:
 
 1. Order is kept, and what is delivered is a prefix of what was sent.
-2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the news that the
+2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the signal that the
    sender closed or died are all lost.
 3. A connection that lost anything during a cut, or was opened during one, is *damaged*. Bytes may
    be missing from its stream, so it is aborted when both directions are healed. Until then, a
    direction that has lost bytes delivers no more.
-4. A side is *deserted* if the other side was closed without telling it (a half-open connection).
-   Everything that a deserted side sends is lost, and the connection is damaged.
+4. A side is *half-open* if the other side was closed without notifying it.
+   Everything that a half-open side sends is lost, and the connection is damaged.
 5. At most ``LinkState.buffer_max_bytes`` bytes, plus one read, are buffered; then the sender must
    wait.
 """
@@ -84,7 +84,7 @@ class _Pipe:
     def drops_data(self) -> bool:
         """Return whether incoming data is dropped: the link is cut or half-open, or has lost some.
 
-        Half-open (``self.deserted``): we closed the receiver's socket, and the sender does not
+        Half-open (``is_half_open``): we closed the receiver's socket, and the sender does not
         know.
         """
         return self.link_state.cut or self.is_half_open or self.has_gap
@@ -110,9 +110,8 @@ class _Pipe:
             self._connection.abort_endpoint(self._source)
             return
         if count:
-            if (
-                self.link_state.is_passthrough
-            ):  # Otherwise these may be old bytes that the kernel has held.
+            if self.link_state.is_passthrough:
+                # Otherwise these may be old bytes that the kernel has held.
                 self.link_state.last_sent_s = self._loop.time()
             self._on_data(scratch[:count])
         else:

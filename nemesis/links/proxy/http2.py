@@ -318,6 +318,7 @@ class Hop:
 
     def drop_queued(self) -> bool:
         """Drop the unsent headers, data and resets of all streams; return whether any existed."""
+        # ``any`` would stop early, but every queue must be emptied.
         return sum(queue.drop_queued() for queue in self.send_queues.values()) > 0
 
     def send_window_update(self, stream: int, size_bytes: int) -> None:

@@ -1,4 +1,4 @@
-"""Ask Linux about sockets, and about the processes that have them open.
+"""Query Linux about sockets, through sock_diag(7).
 
 Any user may ask the kernel for a socket's inode. Only root and a process's owner may see which
 inodes that process has open.
@@ -25,7 +25,7 @@ _NLMSGHDR: Final = struct.Struct("=IHHII")
 def query_sock_diag(request: bytes, *, dump: bool = False) -> Iterator[bytes]:
     """Send a request of sock_diag(7); yield the description of each socket that it asks about.
 
-    Yield nothing if there is no such socket, or if the kernel does not answer such questions.
+    Yield nothing if there is no such socket, or if the kernel does not answer such queries.
     """
     flags = _NLM_F_REQUEST | (_NLM_F_DUMP if dump else 0)
     header = _NLMSGHDR.pack(_NLMSGHDR.size + len(request), _SOCK_DIAG_BY_FAMILY, flags, 0, 0)

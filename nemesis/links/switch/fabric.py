@@ -14,12 +14,12 @@ from hearsay.nemesis.links.switch.wire import Outbox, Wire
 class Fabric:
     """All wires of a switch.  Its owner empties ``outbox`` after each call.
 
-    A multicast or broadcast goes to every other end, and each copy suffers the conditions of its
+    A multicast or broadcast goes to every other end, and each copy is under the conditions of its
     own link. Times are in seconds, from any origin.
     """
 
     def __init__(self, addresses: Mapping[str, str], states: Mapping[Link, LinkState]) -> None:
-        """Join the ends that ``addresses`` maps to IPv4 addresses; each link must have a gate."""
+        """Join the ends that ``addresses`` maps to IPv4 addresses; each link must have a state."""
         self.outbox: Outbox = []
         self._wires = {link: Wire(state, self.outbox) for link, state in states.items()}
         self._routes: dict[str, dict[bytes, Wire]] = {end: {} for end in addresses}

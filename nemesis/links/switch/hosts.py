@@ -2,7 +2,7 @@
 
 Every node's host, and that of the clients, has one veth pair.  All veth pairs end on the host of
 the harness.  There the switch takes the packets for other hosts off them, while the kernel serves
-those for the harness itself.  So Hearsay's own questions reach each node at its real address,
+those for the harness itself.  So Hearsay's own requests reach each node at its real address,
 whatever the switch drops.
 """
 

@@ -69,7 +69,7 @@ class Switch(LinkLayer):
     def __init__(self, ports: Mapping[str, Port], rng: random.Random) -> None:
         """Begin to forward between ``ports``, which has each node and ``CLIENTS``.
 
-        The switch owns the sockets from now on. ``rng`` draws latencies and losses.
+        The switch owns the sockets from now on. ``rng`` samples latencies and losses.
         """
         super().__init__(ports, rng)
         self._loop = asyncio.get_running_loop()

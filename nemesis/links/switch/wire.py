@@ -1,4 +1,4 @@
-"""What the switch decides for each packet, and what the conditions of a link do to it.
+"""One link of the switch: what its conditions do to each packet.
 
 These laws hold:
 
@@ -84,9 +84,8 @@ class Wire:
     def on_packet(self, packet: Packet, now_s: float) -> None:
         """Deliver, hold, drop or answer a packet that the link's source has just sent."""
         self.link_state.counts.packets_sent += 1
-        if (
-            packet.payload_bytes or packet.protocol == UDP
-        ):  # A kernel sends the rest even if nothing runs.
+        if packet.payload_bytes or packet.protocol == UDP:
+            # A kernel sends the rest even if nothing runs.
             self.link_state.last_sent_s = now_s
         self._filter(packet, now_s)
 
@@ -138,9 +137,8 @@ class Wire:
             self.reverse.abort(ports[::-1])
             _lru_put(self.broken, ports, True, STREAMS_MAX)
             if (last := self.streams.pop(ports).last) is not None:
-                self._save_for_retransmit(
-                    last
-                )  # To be answered with a reset when the condition ends.
+                # To be answered with a reset when the condition ends.
+                self._save_for_retransmit(last)
 
     def _filter(self, packet: Packet, now_s: float) -> None:
         state = self.link_state

@@ -35,7 +35,7 @@ class ClientRules:
         return used < limit
 
     def has_capacity_for(self, used: int, needed: int, limit: int) -> bool:
-        """Return whether a queue that holds ``used`` bytes may take ``needed`` bytes.
+        """Return whether a queue that holds ``used`` bytes or operations may take ``needed``.
 
         An empty queue takes a request of any size.
         """
@@ -135,7 +135,7 @@ class ClientRules:
 
         ``follower_lease`` is the time for which followers refuse to elect another leader. The lease
         must expire first, even if their clocks are faster by the maximum drift: lease * (1 + drift)
-        < promise (Ongaro 2014, 6.4.1).
+        < ``follower_lease`` (Ongaro 2014, 6.4.1).
         """
         return Nanos(follower_lease * (PPM - clock_drift_max_ppm) // PPM)
 

@@ -53,7 +53,7 @@ class NodeConfig:
     Attributes:
         members: The voters with which the cluster began, in an order that all nodes agree on. A
             node that is not among them joins later.
-        election_timeout_min_ns: The shortest election timeout. A follower without news of its
+        election_timeout_min_ns: The shortest election timeout. A follower that does not hear of its
             leader campaigns after a random time between this and ``election_timeout_max_ns``. A
             leader steps down after this long without contact with a majority (PROTOCOL D6).
         heartbeat_interval_ns: Time between two rounds of gossip.
@@ -70,7 +70,7 @@ class NodeConfig:
         clock_drift_max_ppm: The most that one node's clock may run faster than another's, in parts
             per million. Only lease reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
-            without news of it, direct or through others.
+            without hearing of it, directly or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
             as unreachable; with 0, suspicion is enough.
         heartbeats: See ``HeartbeatMode``. Plain heartbeats require ``ReplicationShape.STAR``,

@@ -215,7 +215,7 @@ class TimeoutNowReply(Struct, frozen=True):
 class Consistency(Enum):
     """The guarantee that the answer to a read gives (PROTOCOL rule 9).
 
-    ``LEASE`` promises the same as ``LINEARIZABLE``, but only while clocks drift no further apart
+    ``LEASE`` guarantees the same as ``LINEARIZABLE``, but only while clocks drift no further apart
     than the nodes are configured for. ``LOCAL`` returns the asked node's own state, which may be
     stale.
     """
@@ -333,7 +333,7 @@ class Unavailable(Struct, frozen=True):
 
 
 class Lost(Struct, frozen=True):
-    """The fate of the request is unknown: it may have been executed, may yet be, or never will."""
+    """The outcome is unknown: the request may have been executed, may yet be, or never will."""
 
     reason: str
 

@@ -100,6 +100,11 @@ class Node:
         now: Nanos,
         rules: Rules | None = None,
     ) -> None:
+        """Restore a node from its ``durable`` state.
+
+        Raises:
+            MalformedImage: The stored snapshot cannot be decoded.
+        """
         rules = Rules() if rules is None else rules
         state = NodeState(config, durable, rng, now, rules)
         self.config = config

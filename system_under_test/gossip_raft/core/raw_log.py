@@ -1,4 +1,7 @@
-"""The raw log: the applied entries that clients can read back, as far as they are retained."""
+"""The raw log: the applied entries that clients can read back, as far as they are retained.
+
+A raw entry holds ``Raw`` commands: JSON texts that are stored but not interpreted (PROTOCOL D11).
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Raw,
 )
-
-# The raw entries that clients can still read: a window of the newest ones (PROTOCOL D11).
-#
-# A raw entry holds ``Raw`` commands: JSON texts that are stored but not interpreted.
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,10 +62,9 @@ class Ready(Struct, frozen=True):
 
     1. The trace events in ``state_events`` are recorded. They say what the node did in memory.
     2. ``persist`` reaches stable storage, and the event ``persisted_event`` is recorded. Then the
-       host calls ``node.persisted()``; only now may the node count itself towards a majority.
+       host calls ``node.on_persisted()``; only now may the node count itself towards a majority.
     3. The trace events in ``send_events`` are recorded, then ``messages`` are sent. They come after
-    the
-       write because an answer promises durability (Ongaro 2014, section 3.8).
+       the write because an answer guarantees durability (Ongaro 2014, section 3.8).
     4. ``committed`` is applied, in index order.
 
     A crash between any two effects is legal and must be survivable; simulators crash nodes at

@@ -160,7 +160,7 @@ class Rules(ClientRules):
         return votes >= self.quorum_size(members)
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
-        """Draw a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
+        """Sample a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
         # This equals ``rng.randint`` but is faster. It runs whenever we hear from the leader.
         span_ns = longest - shortest + 1
         jitter_ns = rng.getrandbits(span_ns.bit_length())
@@ -259,9 +259,9 @@ class Rules(ClientRules):
         return False
 
     def suspects(self, silent_for: Nanos, timeout: Nanos) -> bool:
-        """Return whether to suspect that a node is down; ``silent_for`` is the time without news.
+        """Return whether to suspect that a node is down; ``silent_for`` is its time of silence.
 
-        A live node keeps producing news, which reaches us directly or by gossip (PROTOCOL D9).
+        A live node keeps sending heartbeats, which reach us directly or by gossip (PROTOCOL D9).
         """
         return silent_for > timeout
 
@@ -318,7 +318,7 @@ class Rules(ClientRules):
     def is_much_nearer(self, rtt: Nanos | None, current_rtt: Nanos | None) -> bool:
         """Return whether another source is so much nearer that we should switch to it.
 
-        Its round-trip time (``rtt``) must be under half the ``current_rtt`` one, and at least
+        Its round-trip time (``rtt``) must be under half of ``current_rtt``, and at least
         ``RTT_GAIN_MIN`` shorter. Otherwise noise would make us switch all the time (PROTOCOL D3).
         """
         return (
@@ -374,7 +374,7 @@ class Rules(ClientRules):
     def ends_long_poll(
         self, puller_last: Position, last: Position, puller_term: Term, term: Term
     ) -> bool:
-        """Return whether to answer a waiting pull now, because we have news for the puller.
+        """Return whether to answer a waiting pull now, because we have an update for the puller.
 
         ``puller_last`` is the puller's log end, and ``puller_term`` its term; ``last`` and ``term``
         are ours.

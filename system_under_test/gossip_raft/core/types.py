@@ -12,7 +12,7 @@ ClientId = NewType("ClientId", str)
 Term = NewType("Term", int)
 LogIndex = NewType("LogIndex", int)
 Incarnation = NewType("Incarnation", int)
-"""The number of a node's life, which lasts from a start to the next crash or stop."""
+"""The number of a node's incarnation, which lasts from a start to the next crash or stop."""
 RequestId = NewType("RequestId", int)
 
 NEVER: Final = Nanos(2**63 - 1)
@@ -31,7 +31,7 @@ class InvariantViolation(AssertionError):
 
 
 class Position(NamedTuple):
-    """A place in a log, which MongoDB calls an optime. Positions compare by term, then by index."""
+    """A position in a log, which MongoDB calls an optime. Positions compare by term, then index."""
 
     term: Term
     index: LogIndex  # type: ignore[assignment]  # Hides ``tuple.index``, which nobody needs here.

@@ -317,7 +317,7 @@ class DeletesTheUnnamed(ForgetsTheWipe):
 
 
 class CutsAtDamage(ForgetsTheWipe):
-    """The node errors damage in the middle of its log for an unfinished write at the end.
+    """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not (Alagappan
         et al., FAST 2018). In simulated runs, a damaged disk is emptied before the node starts.

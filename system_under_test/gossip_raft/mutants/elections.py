@@ -226,7 +226,7 @@ class QuorumOffByOne(Rules):
 
 
 class BelievesOldNews(Rules):
-    """The node errors a repeated old gossip record for a sign of life.
+    """The node mistakes a repeated old gossip record for a sign of life.
 
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
         that gossip about a dead leader keep each other waiting.

@@ -62,8 +62,7 @@ class Mutant:
         name: Its name in ``--bug`` and in transcripts.
         summary: The behavior of the wrong node, in one sentence.
         breaks: The names of the properties that the bug violates.
-        ids: Its numbers in the catalogue of known bugs: S is from an earlier implementation, M is
-            specific to pulling and gossip, R is possible in any Raft, N was found since 2023.
+        ids: Its numbers in the catalogue of known bugs; the package's docstring explains them.
         needs: The faults, requests or settings that a run needs to show the bug; empty if any run
             can show it.
         nodes_min: The size of the smallest cluster in which it does harm.

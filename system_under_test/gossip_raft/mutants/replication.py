@@ -206,7 +206,7 @@ class TrustsOldMatch(Rules):
 class TakesNothingForMatch(Rules):
     """The sync source skips the log comparison if it has no entry at the puller's last index.
 
-    Mechanism: the source errors "no such entry" for the beginning of the log, where there is
+    Mechanism: the source mistakes "no such entry" for the beginning of the log, where there is
         nothing to compare. A puller whose log is longer than the source's is therefore told that
         the logs match, and keeps its divergent entries.
     Seen: openraft issue 1795, where a disk error kept the leader from reading its own log.

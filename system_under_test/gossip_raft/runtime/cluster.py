@@ -34,7 +34,7 @@ class NodeSpec:
         directory: The directory of its data, trace, log and configuration file.
         timing, topology: The sections "timing" and "topology" of its configuration file.
         bug: The name of the mutant to run, if any.
-        seed: Seed of its election timeouts; ``None`` draws one from the OS.
+        seed: Seed of its election timeouts; ``None`` samples one from the OS.
         members: The initial members of the cluster; ``None`` for this node and all its peers.
         gateway: The address of a gateway that shares its configuration file, if there is one.
     """
@@ -114,6 +114,7 @@ class NodeProcess:
             ProcessFailed: It ended or was not ready in time; the message has its last log lines.
         """
         if self._started is None or not self.running:
+            # The time exceeds all earlier incarnations, which counted up from 0 or an earlier time.
             extra_args = ["--rebuild", str(unix_time_s())] if rebuild else []
             ready = await self._process.start(*self.spec.configure(self._cluster), *extra_args)
             self._output_task = spawn(self._process.forward_output(self._on_output))

@@ -106,7 +106,7 @@ class Configuration:
             ConfigurationError: There is no such node, or the timing or topology settings are
                 invalid.
         """
-        self.address(node)
+        self.address(node)  # This raises for an unknown node.
         overrides: dict[str, Any] = in_nanoseconds(self.timing)
         for name, value in self.topology.items():
             enum_type = _TOPOLOGY_ENUMS.get(name)

@@ -1,4 +1,4 @@
-"""Write what a node records: ``trace.jsonl`` for the checkers, and ``server.log`` for people."""
+"""Write a node's events to ``trace.jsonl``, for the checkers."""
 
 from __future__ import annotations
 

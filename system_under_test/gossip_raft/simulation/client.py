@@ -65,7 +65,7 @@ class SimulatedClient:
         self._run_effects(self._session.begin(request, self._scheduler.now))
 
     def cancel(self) -> None:
-        """Forget the current operation, so that its ``ended`` callback is never called."""
+        """Forget the current operation, so that its ``on_done`` callback is never called."""
         self._on_done = None
         self._timer.cancel()
         self._in_flight.clear()

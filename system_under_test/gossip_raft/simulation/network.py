@@ -49,14 +49,10 @@ class RejectCallback(Protocol):
 
 
 LONG_DELAY_PROBABILITY: Final = 0.7
+"""The probability that a rare event delays one message; otherwise it starts a burst of losses."""
 LONG_DELAY_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
-"""The longest time for which a rare network event (``ClusterOptions.rare``) blocks a link.
-
-With probability ``LONG_DELAY_PROBABILITY``, a rare event delays one message by up to
-``LONG_DELAY_MAX_NS``. Otherwise it makes the message's link drop everything for up to
-``BURST_MAX_NS``.
-"""
+"""The longest time for which a rare network event (``ClusterOptions.rare``) blocks a link."""
 QUEUE_MAX_NS: Final = 2_000 * MS
 """A message that would wait longer than this to pass a throttled link is lost."""
 
@@ -65,8 +61,9 @@ class NetworkOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The behavior of a simulated network before any fault is injected.
 
     Attributes:
-        latency_min_ns, latency_max_ns: The range from which every link draws its own base latency.
-        jitter: The largest random extra delay of a message, as a multiple of the base latency;
+        latency_min_ns, latency_max_ns: The range from which every link samples its own base
+        latency. jitter: The largest random extra delay of a message, as a multiple of the base
+        latency;
             small delays are likelier.
         link_noise: The probabilities of loss, duplication and delay on all links between nodes.
         priorities: Settings that give links random priorities and delay the low ones, or ``None``.
@@ -189,7 +186,7 @@ class SimulatedNetwork:
         if not route.is_healthy:
             self._send_on_faulty_link(route, message)
             return
-        # Squaring the draw (below) keeps most latencies near the base, with a tail of longer ones.
+        # Squaring the sample keeps most latencies near the base, with a tail of longer ones.
         sample = self._random()
         if sample >= self._rare_threshold:
             self._inject_rare_event(route, message)
@@ -241,9 +238,8 @@ class SimulatedNetwork:
         """Delay, refuse, drop, repeat or reorder ``message``, as ``impairment`` says."""
         now = self._scheduler.now
         delay_ns = sum(sample_latency_ns(slow, self._random) for slow in impairment.delays)
-        if (
-            impairment.delays and not route.extra_latency_ns
-        ):  # Otherwise ``_transmit`` counts the message.
+        if impairment.delays and not route.extra_latency_ns:
+            # Otherwise ``_transmit`` counts the message.
             route.counters["slowed"] += 1
         if impairment.bytes_per_s:
             transmit_ns = wire_bytes(message) * 1_000_000_000 // impairment.bytes_per_s
@@ -285,7 +281,7 @@ class SimulatedNetwork:
             self._transmit(route, message, copies, delay_ns + action.delay_ns)
             for overtaken in waiting:
                 impairment.reorder_queue.remove(overtaken)
-                # Delay it further, or it might draw a lower latency and not be overtaken.
+                # Delay it further, or it might get a lower latency and not be overtaken.
                 self._transmit(route, overtaken, 1, delay_ns + route.jitter_ns + 1)
 
     def _on_reorder_timeout(self, waiting: tuple[Route, Message]) -> None:
@@ -397,7 +393,7 @@ class SimulatedNetwork:
                 route.impairment.admitted.pop(client, None)
 
     def close_delay_ns(self, link: Link) -> int:
-        """Return by how many nanoseconds ``SlowClose`` faults on ``link`` delay a disconnect."""
+        """Return the delay that ``SlowClose`` adds to a disconnect, and count it as evidence."""
         route = self._routes[link.source][link.target]
         delay_ns = 0 if route.impairment is None else route.impairment.slow_close_ns
         if delay_ns > 0:

@@ -1,4 +1,4 @@
-"""One life of a simulated node: its process from a start to the next crash or stop."""
+"""One incarnation of a simulated node: its process from a start to the next crash or stop."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from hearsay.system_under_test.gossip_raft.simulation.storage import SimulatedDi
 
 
 class SimulatedProcess:
-    """One life of a simulated node, from its start until it crashes or stops.
+    """One incarnation of a simulated node, from its start until it crashes or stops.
 
     This object serves as the clock, network, storage and recorder of the node's ``Host``.
 
@@ -51,7 +51,7 @@ class SimulatedProcess:
         wrap_storage: Callable[[Storage], Storage],
         on_exit: Callable[[Exception | None], None],
     ) -> None:
-        """Prepare a life, which begins with ``start``.
+        """Prepare a process, which begins with ``start``.
 
         The node's events are appended to ``trace``, with the true virtual time. ``on_exit`` is
         called in two cases: with the error if the node raises one, and with ``None`` when a crash
@@ -113,7 +113,7 @@ class SimulatedProcess:
         self._run_guarded(lambda: self.host.finish(on_finished))
 
     def kill(self) -> None:
-        """End this life: from now on nothing it does has any effect."""
+        """End this process: from now on nothing it does has any effect."""
         self.alive = self.paused = False
         self._deferred.clear()
 
@@ -132,7 +132,7 @@ class SimulatedProcess:
     def _run_guarded(self, callback: Callable[[], None]) -> None:
         """Call ``callback``.
 
-        If it raises, end this life, as an uncaught error would end a process.
+        If it raises, end this process, as an uncaught error would end a process.
         """
         try:
             callback()

@@ -117,7 +117,7 @@ class Impairment:
     and delay), and the first ``Slow`` whose delay is uniformly distributed.
 
     Attributes:
-        delays: Further delays, each of which is drawn again for every message.
+        delays: Further delays, each of which is sampled again for every message.
         bytes_per_s, free_at_ns: The bandwidth (0 if unlimited), and the time at which the link will
             have sent everything queued.
         refuses: True if all requests are refused.
@@ -297,8 +297,8 @@ class Route:
         """End a burst of losses when its timer fires, unless the timer is out of date.
 
         Imposing a cut or lifting a condition cancels any burst, and increments the counter
-        ``self.faults``. The timer passes the count from when it was set, so it is out of date if
-        the counts differ.
+        ``self.generation``. The timer passes the count from when it was set, so it is out of date
+        if the counts differ.
         """
         if self.generation == generation:
             self.bursting = False

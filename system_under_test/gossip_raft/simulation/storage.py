@@ -100,7 +100,7 @@ class SimulatedDisk:
         self._fails_next_sync = False
         self.is_full = False
 
-    # --- the storage port, wrapped by Life -------------------------------------------------
+    # --- the storage port, wrapped by SimulatedProcess -------------------------------------
 
     def open(self) -> str:
         """Prepare the disk for a start of the node; return a description of any damage, or "".
@@ -147,6 +147,7 @@ class SimulatedDisk:
         latency_ns = options.sync_min_ns + int(span_ns * sample) + self._slow_ns
         if self._slow_ns > 0:
             self._affected_writes += 1
+        # The sample is reused: taking another would change the runs of all fixed seeds.
         if sample < options.hiccup:
             latency_ns += int(options.hiccup_max_ns * self._random())
         scheduler.call_at(scheduler.now + latency_ns, self._sync, (self._write_id, on_durable))

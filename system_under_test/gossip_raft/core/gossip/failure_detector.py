@@ -1,4 +1,4 @@
-"""Watch peers: which seem to be down (after SWIM: Das et al., DSN 2002), and how far they are."""
+"""Detect which peers seem to be down (after SWIM: Das et al., DSN 2002)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from hearsay.system_under_test.gossip_raft.core.state import NodeState
 class FailureDetector:
     """The nodes that seem to be down.
 
-    1. A node is *suspected* after a long time without news of it. We then probe it with a
+    1. A node is *suspected* after a long time without a sign of life. We then probe it with a
        heartbeat, and ask a few other nodes to do the same.
-    2. It counts as *unreachable* if the probes bring no news either.
-    3. Any news clears both states: a message from the node, a newer version of its gossip record,
-       or a higher heartbeat count that others report.
+    2. It counts as *unreachable* if the probes bring none either.
+    3. Any sign of life clears both states: a message from the node, a newer version of its gossip
+       record, or a higher heartbeat count that others report.
     """
 
     def __init__(self, state: NodeState) -> None:

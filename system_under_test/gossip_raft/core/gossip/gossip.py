@@ -25,16 +25,16 @@ from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId, Term
 
 NON_MEMBERS_MAX: Final = 32
-"""The maximum number of strangers (nodes that are not members) that a node remembers."""
+"""The maximum number of non-members that a node remembers."""
 
 
 class Gossip:
     """The part of a node that sends heartbeats and keeps the latest ``GossipRecord`` of each node.
 
     1. Records of other nodes are replaced as a whole and never edited.
-    2. We have *news* of a node when it sends us a message, or when we learn that its record's
+    2. We *hear of* a node when it sends us a message, or when we learn that its record's
        counter or its heartbeat count (``Digest.beat``) has grown. Only that node raises these two
-       numbers. We time news by our own clock; timestamps are never sent.
+       numbers. We time that by our own clock; timestamps are never sent.
     3. A message carries our own record and those that its target may lack. Nodes tell each other
        which records they have by sending summaries (``Digest``).
     """

@@ -1,4 +1,4 @@
-"""Elections (Raft 5.2; Ongaro 2014, 9.6), and keeping leadership while a majority answers."""
+"""Elections (Raft 5.2; Ongaro 2014, 9.6): pre-votes, votes and the election timer."""
 
 from __future__ import annotations
 
@@ -152,7 +152,7 @@ class Elections:
     def _begin_election(self, *, transfer: bool = False) -> None:
         state = self._state
         self._reset_election_timer()
-        self._votes = set()
+        self._votes = set()  # Our own vote counts only once it is durable; see ``on_persisted``.
         state.enter_term(Term(state.term + 1), Role.CANDIDATE)
         state.vote_for(state.id)
         self._request_votes(

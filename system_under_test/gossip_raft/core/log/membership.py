@@ -104,7 +104,7 @@ def without_member(membership: Membership, removed: NodeId) -> Membership:
 
 
 def non_members(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
-    """Return which of ``nodes`` are not members, checking by ``statuses``; ``None`` if undecided.
+    """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
     Return ``()`` if every status lists all of ``nodes`` as members. Otherwise ask the leader of the
     highest term, once its whole log is committed, including an entry of that term. Until then

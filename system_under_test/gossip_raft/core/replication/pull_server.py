@@ -79,7 +79,7 @@ class PullServer:
             self._state.outbox.answer(message.source, message.request, chunk)
 
     def answer_due_pulls(self) -> None:
-        """Answer every waiting pull for which there is news, or whose deadline has come."""
+        """Answer every waiting pull that has an update to get, or whose deadline has come."""
         if self._snapshots.transfers:
             self._snapshots.tick()
         if not self._pending:

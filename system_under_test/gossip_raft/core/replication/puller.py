@@ -1,4 +1,4 @@
-"""Pull and serve log entries, and report log positions to the leader (PROTOCOL D2 to D5)."""
+"""Pull log entries, and report log positions to the leader (PROTOCOL D2 to D5)."""
 
 from __future__ import annotations
 
@@ -254,9 +254,8 @@ class Puller:
             state.outbox.state_events.append(
                 PullFailed(UNSTAMPED, NodeId(message.source), answered=True)
             )
-            self._denylist_source(
-                NodeId(message.source)
-            )  # The source is behind: do not truncate (D2).
+            # The source is behind: do not truncate (D2).
+            self._denylist_source(NodeId(message.source))
             return
         keep = common_point(state.log.term_ends, mismatch.runs)
         if keep.index < mismatch.base.index and state.rules.installs_snapshot(

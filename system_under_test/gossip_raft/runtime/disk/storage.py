@@ -52,13 +52,14 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 )
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
-BUSY_GAP_MAX: Final = Nanos(1_000_000)
-"""One of two thresholds that decide whether a write runs in the event loop or in a thread.
+"""After a sync that was quicker than this, a small write runs in the event loop.
 
-A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
-handing it to a thread would take longer. But if the last write ended less than ``BUSY_GAP_MAX``
-ago, even a small write runs in a thread, so that the event loop can batch the next writes
-meanwhile.
+Handing it to a thread would take longer.
+"""
+BUSY_GAP_MAX: Final = Nanos(1_000_000)
+"""If the last write ended less than this long ago, even a small write runs in a thread.
+
+The event loop can then batch the next writes meanwhile.
 """
 BALLAST_BYTES: Final = 4 * 1024 * 1024
 """The size of the *ballast*, a file that reserves disk space.
@@ -114,7 +115,7 @@ class FileStorage:
     1. One ``persist`` is one contiguous write and one fdatasync. It runs in a thread, unless syncs
        are fast and writes are infrequent. A ``persist`` with a snapshot writes two new files, the
        snapshot and a new log, and renames each into place once it is on disk.
-    2. The callback ``durable`` is called on the event loop once the write is on disk, possibly
+    2. The callback ``on_durable`` is called on the event loop once the write is on disk, possibly
        before ``persist`` returns.
     3. After a failed write or sync (unless the disk is just full) nothing is written any more, and
        ``on_error`` is called once, on the event loop. Nobody can know what a failed sync left on
@@ -226,7 +227,7 @@ class FileStorage:
         return True
 
     def close(self) -> None:
-        """Wait for the current write without calling its ``durable`` callback; close all files."""
+        """Wait for the current write without calling its ``on_durable``; close all files."""
         self._broken = True
         if self._timer is not None:
             self._timer.cancel()

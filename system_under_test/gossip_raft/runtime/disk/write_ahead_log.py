@@ -1,4 +1,4 @@
-"""Encode and decode ``wal.log`` and the snapshot files, without any input or output.
+"""Encode and decode ``wal.log``, without any input or output.
 
 A record is ``[length u32][crc32 u32][payload]``, little-endian. The checksum covers the record's
 own offset and the payload. So bytes that were copied from another place, or that a client made to

@@ -1,4 +1,4 @@
-"""Convert entries, values, positions and administration between the core and protobuf.
+"""Convert entries, values, positions and gossip between the core and protobuf.
 
 Decoding is strict: an unset oneof or a missing part is the sender's error and raises
 ``CodecError``. Nothing is replaced by a default.

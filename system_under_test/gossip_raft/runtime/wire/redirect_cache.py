@@ -36,6 +36,7 @@ class RedirectCache:
         expires_at_ns, answer = self._latest[key]
         if now < expires_at_ns:
             return structs.replace(answer, target=request.source, request=request.request)
+        # Renew the expired entry, so that only this one request probes the node.
         self._latest[key] = now + REDIRECT_TTL_NS, answer
         return None
 

@@ -38,8 +38,8 @@ CHANNEL_OPTIONS: Final = (
     ("grpc.service_config_disable_resolution", 1),
     # The protocol does its own retries, and client sessions rely on gRPC never retrying.
     ("grpc.enable_retries", 0),
-    # Reconnect soon after a partition heals. The minimum is also how long one attempt to
-    # connect may hang in a link that drops everything.
+    # Reconnect soon after a partition heals.  Despite its name, gRPC uses the "minimum" as the
+    # time-out of one attempt to connect, so it may exceed the maximum.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.min_reconnect_backoff_ms", 1000),
     ("grpc.max_reconnect_backoff_ms", 500),
