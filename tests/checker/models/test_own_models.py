@@ -243,7 +243,7 @@ def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None
     anomaly = anomaly_of(check(History.of(ops), Jobs()))
     assert anomaly.culprit == late.index
     assert len(anomaly.evidence) == 2
-    assert "in the possible state [" in anomaly.explanation
+    assert anomaly.why == 'the model would answer "a", "c" or "d", but the answer was "tmp"'
     assert '"tmp"' in anomaly.headline
 
 
@@ -447,3 +447,10 @@ def test_a_copy_of_a_state_shares_parts_only_where_the_state_does(is_shared: boo
     copied["all"][0][0].add(2)
     assert job == [{1}]
     assert copied == {"all": ([{1, 2}],), "held": [[{1, 2} if is_shared else {1}]]}
+
+
+def test_the_compiled_search_also_names_the_answer_that_the_model_allows() -> None:
+    calls = [{"f": "count", "start": 2 * i, "end": 2 * i + 1, "result": 0} for i in range(600)]
+    calls[-1]["result"] = 5
+    (anomaly,) = hearsay.check(calls, model=Jobs()).anomalies
+    assert anomaly.why == "the model would answer 0, but the answer was 5"

@@ -183,6 +183,7 @@ def _dead_ends(
                     state=model.describe(state),
                     reason=after.reason,
                     order=_indices(ops, encoded, order),
+                    answer=after.answer,
                 )
             )
     return tuple(ends)
