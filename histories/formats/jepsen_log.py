@@ -127,11 +127,13 @@ class LogFile:
         if len(parsed) == len(batch):
             return cast("list[list[Data]]", parsed)
         for (number, parts), text in zip(batch, texts, strict=True):
+            location = Location(number + 1, parts.start("value") + 1)
             try:
-                parse_values(text)
+                vectors = parse_values(text)
             except (ValueError, RecursionError) as error:
-                location = Location(number + 1, parts.start("value") + 1)
                 raise self.source.error_at("is not EDN", location, "value") from error
+            if len(vectors) != 1:  # A value such as "1] [2" closes the bracket that we added.
+                raise self.source.error_at("is not EDN", location, "value")
         raise AssertionError("these lines' EDN values parse one by one, but not when joined")
 
 

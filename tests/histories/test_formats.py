@@ -481,3 +481,9 @@ def test_an_error_in_a_transaction_has_its_position(tmp_path: Path) -> None:
     with pytest.raises(MalformedHistory, match="have different steps") as caught:
         read_history(path, LIST_TXNS)
     assert (caught.value.line, caught.value.column, caught.value.field) == (2, 51, "value")
+
+
+def test_a_log_line_with_unbalanced_brackets_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(MalformedHistory) as caught:
+        read_text(tmp_path / "history.txt", "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1] [2\n")
+    assert (caught.value.line, caught.value.field) == (2, "value")
