@@ -26,6 +26,8 @@ _RESERVED_NAMES: Final = (
     "answers",
     "liveness",
     "faults",
+    "failover",
+    "stalls",
     "raft",
     "availability",
     "backlog",
