@@ -229,7 +229,7 @@ def rule_broken_by(kind: str) -> str:
     """Return the rule that anomalies of this ``kind`` break, or "" for an unknown kind.
 
     The rule is a sentence without an initial capital or a full stop. It says "must" or "may only",
-    so that nobody errors it for a finding.
+    so that nobody mistakes it for a finding.
     """
     for suffix, addition in _VARIANTS.items():
         if kind.endswith(suffix) and (base := kind.removesuffix(suffix)) in _RULES:

@@ -1,4 +1,4 @@
-"""Check that answers were well-formed, that enough calls got one, and that every node gave one."""
+"""Check that answers were well-formed, and that enough calls got one."""
 
 from __future__ import annotations
 

@@ -276,7 +276,7 @@ def _late_step_downs(
     """Yield an anomaly for each leader that kept leading too long after it was cut off."""
     for node, since, until in faults.isolations:
         deadline_ns = since + limits.step_down_ns
-        # A paused leader cannot step down, and takes the messages that have waited for new ones.
+        # A paused leader cannot step down, and later mistakes queued messages for new ones.
         for paused, began, resumed in sorted(faults.pauses):
             if paused == node and began <= deadline_ns:
                 deadline_ns = max(deadline_ns, resumed + limits.step_down_ns)
@@ -371,7 +371,7 @@ def _late_commits(
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each leadership in which an entry took too long to commit.
 
-    Within ``limits.commit`` of the append, the leader must know that the entry is committed. So
+    Within ``limits.commit_ns`` of the append, the leader must know that the entry is committed. So
     must every node that no fault has hit so far.
     """
     for leader in leaderships:

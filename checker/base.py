@@ -1,4 +1,4 @@
-"""The interfaces of checkers, and of the models that specify how an object behaves."""
+"""The interface of a checker, its budget, and the counting of observations."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The reasons why a run or a campaign is neither valid nor invalid, and the table that rules them.
+"""The reasons why a run or a campaign is neither valid nor invalid, and the consequences of each.
 
-Whoever doubts, excuses or gives up a run names a ``Cause``.  Only ``RULES`` says what follows.
+Code that makes a run inconclusive names a ``Cause``.  Only ``RULES`` says what follows.
 ``hearsay docs verdicts`` shows the table.
 """
 

@@ -18,7 +18,7 @@ from hearsay.histories.formatting import format_count
 
 LONG_ATTEMPT_NS: Final = 10 * SECOND
 MANY_ATTEMPTS: Final = 5
-"""A run must show a failover if it tried for ``LONG_ATTEMPT_NS`` at once, or this often."""
+"""A run must show a failover after one attempt of ``LONG_ATTEMPT_NS``, or after this many."""
 
 
 class FailoverAttempt(Struct, frozen=True, kw_only=True):
@@ -52,7 +52,7 @@ def failover_attempts(events: Sequence[Event], nodes: Collection[str]) -> Iterat
 
 
 def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
-    """Return the verdict on a paced run that tried for long or often in vain; else ``None``."""
+    """Return a verdict if long or many attempts all caused no failover; else ``None``."""
     has_tried = len(attempts) >= MANY_ATTEMPTS or any(
         it.duration_ns >= LONG_ATTEMPT_NS for it in attempts
     )

@@ -16,8 +16,8 @@ from hearsay.histories.op import Op
 class FinalAnswersChecker:
     """Check that each node that clients ever asked has answered one of the final calls.
 
-    A node that stays silent could hide any loss.  It is invalid if it was asked in vain, and the
-    verdict is inconclusive if it was not asked.
+    A node that stays silent could hide any loss.  The verdict is invalid if the node answered none
+    of its final calls, and inconclusive if it got none.
     """
 
     name: str = "final-reads"

@@ -42,7 +42,7 @@ _RESERVED_NAMES: Final = (
 def as_checkers(
     given: Iterable[Checker | CheckerFunction], *, existing: Sequence[Checker]
 ) -> list[Checker]:
-    """Return ``given`` with each function made a checker, named unlike those ``existing`` it."""
+    """Return ``given`` with each function made a checker, under a name not in ``existing``."""
     checkers: list[Checker] = []
     for each in given:
         if not callable(each):

@@ -82,7 +82,7 @@ def has_recovered(events: Iterable[Event]) -> bool:
 
 
 def _failure_events(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck | Settled]:
-    """Yield the events that tell of trouble, but for those that follow from another."""
+    """Yield the events that report a failure, except those that follow from another."""
     deaths = [event for event in events if isinstance(event, NodeDied)]
     yield from deaths
     fatal = {(death.node, message_of(fatal_line(death.last_lines)).strip()) for death in deaths}

@@ -197,7 +197,7 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
 class ValueModel(Protocol):
     """A model whose state is one value, written as a whole and read as a whole, as in a register.
 
-    Each state is a value, wrapped by ``hearsay.histories.values.identity``.
+    Each state is a value, wrapped by ``hearsay.histories.values.value_key``.
 
     Checkers rely on two properties of such a model (Gibbons & Korach 1997):
 

@@ -68,7 +68,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     """What the faults of one live run did, or those of many.
 
     Attributes:
-        faults: Those that were not in vain.
+        faults: The faults that took effect, or may have.
         failovers: The changes of the leader under a fault, before it ended.
         restarts: The times that a fault ended the process of a node.
         served_during, served_between: The calls that succeeded while a fault was active, and
@@ -127,7 +127,7 @@ class Impact(Struct, frozen=True, kw_only=True):
 
     @property
     def longest_stall(self) -> str:
-        """Return the end of a line that tells of it, or ""."""
+        """Describe the longest stall as a suffix for a summary line; "" if there was none."""
         return describe_longest("stall", self.stall_ns, self.read_stall_ns, self.change_stall_ns)
 
 

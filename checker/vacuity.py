@@ -1,4 +1,4 @@
-"""Check that a run did enough for a verdict to mean something: in calls, and in faults."""
+"""Check that a run made enough calls for a verdict to mean something."""
 
 from __future__ import annotations
 

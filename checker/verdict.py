@@ -1,4 +1,4 @@
-"""The verdicts of a checker, their signatures, and the errors that checkers raise."""
+"""The verdicts of a checker, the anomalies in them, and how verdicts combine."""
 
 from __future__ import annotations
 
@@ -58,13 +58,13 @@ class Anomaly:
         headline: The same in a few words, if ``explanation`` is too long for a title.
         why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
         diagnosis: The cause inside the cluster, as far as the run's records show it.
-        hint: The likely error, if the anomaly looks like a common one.
+        hint: The likely mistake, if the anomaly looks like a common one.
         rule: The broken rule according to ``diagnosis``, if more specific than the rule for
             ``kind``.
         details: Extra lines for the report, such as the events involved or the possible states.
         has_legend: True if ``details`` begin by naming the operations: "T1 = op 17, ...".
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
-            set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
+            set it, ``with_anomaly_times`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
         until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
             the time of the cause.
@@ -107,7 +107,7 @@ class Anomaly:
 
     @property
     def caption(self) -> str:
-        """Return the words that introduce the operations of ``evidence``."""
+        """Return the caption for the operations of ``evidence``."""
         return (
             f"These operations show it, given {self.given}"
             if self.given

@@ -53,7 +53,7 @@ SAMPLES: Final = (*MODELS, *WORKLOADS)
 def precompile(samples: Iterable[str] = SAMPLES) -> None:
     """Check the named samples with all algorithms that fit, which compiles their JIT functions."""
     use_jit_cache()
-    from hearsay.base import jit  # noqa: PLC0415  It imports numba, which reads the cache's place.
+    from hearsay.base import jit  # noqa: PLC0415  It imports numba, which reads the cache's path.
 
     jit.INTERPRETED_LINES_MAX = 0
     for name in samples:

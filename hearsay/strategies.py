@@ -97,7 +97,7 @@ def schedules(
 def schedules_of(
     draw: st.DrawFn, forms: st.SearchStrategy[FaultForm], healed_ns: int, faults_max: int
 ) -> Schedule:
-    """Draw up to ``faults_max`` forms with their times; cut off what lasts beyond ``healed_ns``."""
+    """Generate up to ``faults_max`` faults with their times; cut them off at ``healed_ns``."""
 
     def times(max_ns: int) -> st.SearchStrategy[int]:
         return st.integers(0, max_ns // TICK_NS).map(lambda ticks: ticks * TICK_NS)
@@ -113,5 +113,5 @@ def schedules_of(
 
 
 def _complexity(forms: Sequence[FaultForm]) -> tuple[bool, bool]:
-    """Rank a kind by its forms: while it shrinks, Hypothesis is sure to try only the first few."""
+    """Rank a kind by its faults: while shrinking, Hypothesis is sure to try only the first few."""
     return any(isinstance(form, FaultSeries) for form in forms), not isinstance(forms[0], Kill)

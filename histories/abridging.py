@@ -1,4 +1,4 @@
-"""Word long lists and sets by the few elements that matter, not in full."""
+"""Describe long lists and sets by the few elements that matter, not in full."""
 
 from __future__ import annotations
 

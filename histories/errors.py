@@ -15,7 +15,7 @@ class MalformedHistory(HistoryError, ValueError):
     """A history breaks a rule of its format.  This is bad input, not a bug in Hearsay.
 
     Attributes:
-        problem: The error in words, without the place.
+        problem: The message, without the location.
         file: The file that it was read from, if any.
         line: The line in that file, counted from 1.
         column: The column in that line, counted from 1.

@@ -1,4 +1,4 @@
-"""Write numbers, durations and lists as text for people, and convert others' units of time."""
+"""Write numbers, durations and lists as text for people."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ _UNSEEN_VALUE: Final = "a value that no call names"
 class InitialCandidates:
     """The initial values to try for one object, the likeliest first; ``None`` means empty.
 
-    ``is_complete`` promises: if any initial value explains the history, one of these does.
+    ``is_complete`` guarantees: if any initial value explains the history, one of these does.
     """
 
     values: tuple[Value, ...]
@@ -68,7 +68,7 @@ def initial_candidates(
         in_real_time: True if an operation must see all that ended before it began. Then only the
             earliest answers can show an initial value.
         allows_garbage_reads: True if a read may return a value that neither a write nor the
-            beginning gave.
+            initial state gave.
     """
     if "transfer" in functions or "generate-id" in functions:
         return {}  # A bank's first snapshot sets its total, and used identifiers excuse nothing.

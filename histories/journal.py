@@ -126,13 +126,12 @@ class Trace:
 
 
 def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -> Journal:
-    """Read a journal, complete or cut short by a crash; tell ``progress`` of each block's size.
+    """Read a journal, complete or cut short by a crash; call ``progress`` with each block's size.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
-        MalformedHistory: A complete line is not an event, the first line is not an
-            ``JournalHeader`` event, or a newer version of Hearsay wrote the file. The error says
-            where.
+        MalformedHistory: A complete line is not an event, the first line is not a ``JournalHeader``
+            event, or a newer version of Hearsay wrote the file. The error says where.
     """
     file = str(path)
     events: list[Event] = []
@@ -245,7 +244,11 @@ def write_trace(path: Path, events: Iterable[NodeEvent]) -> None:
 
 
 def encode_event(event: Event | NodeEvent) -> bytes:
-    """Return the line for ``event`` in a journal or trace, without its newline."""
+    """Return the line for ``event`` in a journal or trace, without its newline.
+
+    Raises:
+        UnsupportedValue: A call or an answer in it cannot be recorded.
+    """
     if type(event) is Invoked:
         if (call := to_json(event.call)) is not event.call:
             event = replace(event, call=call)
@@ -311,7 +314,7 @@ EventType = TypeVar("EventType")
 def decode_line(
     decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
 ) -> EventType:
-    """Return ``decode(line)``; raise ``MalformedHistory``, with the place, if msgspec objects."""
+    """Return ``decode(line)``; raise ``MalformedHistory``, with the location, on an error."""
     try:
         return decode(line)
     except msgspec.ValidationError as error:

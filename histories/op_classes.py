@@ -29,7 +29,10 @@ OpClass: TypeAlias = Literal["reads", "changes"]
 HANG_MIN_NS: Final = SECOND // 2
 """A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
 CONNECT_TIMEOUT_PREFIX: Final = "no connection within"
-"""How the reason of a ``Failed`` begins if the node has left the client waiting to connect."""
+"""How the reason of a ``Failed`` begins if the node has left the client waiting to connect.
+
+It is a code in the format of the journal, like ``TIMED_OUT``.
+"""
 TIMED_OUT: Final = "no answer in"
 """How the reason of an ``Indeterminate`` begins if the driver has given up on the call.
 
@@ -51,7 +54,7 @@ class OpClassifier:
         self._changes: set[str] = set()
 
     def classify(self, call: Call, outcome: Outcome) -> OpClass | None:
-        """Return the service that ``call`` got, or requested in vain.
+        """Return whether ``call`` counts as a read or as a change, even if it failed.
 
         A change that was answered but changed nothing, such as a compare-and-set that found another
         value, is ``None``: a system that cannot write may answer it all the same.

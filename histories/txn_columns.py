@@ -228,7 +228,7 @@ class _Builder:
         return self._seen_lists() if self._lists else self._seen_values()
 
     def reset_versions(self) -> Int32s:
-        """Return the array ``reset_versions`` of ``TxnColumns``."""
+        """Return the array ``reset`` of ``TxnColumns``."""
         if self._lists:
             return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
         pairs = zip(self._versions, map(fast_value_key, self.initial), strict=True)
@@ -244,7 +244,7 @@ class _Builder:
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
         micro, count, begin = array("q"), array("q"), array("q")
-        # Most answers are a prefix of the longest one, and share its place in ``pool``.
+        # Most answers are a prefix of the longest one, and share its position in ``pool``.
         pool = array("i")
         for key, reads in enumerate(self._seen):
             initial = self.initial[key]

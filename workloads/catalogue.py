@@ -111,6 +111,7 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     if unknown_names := given.keys() - known:
         unknown = min(unknown_names)
         raise BadSetting(unknown, f"unknown option; {suggest_options(unknown, chosen.name, known)}")
+    # These two calls only validate the settings that all workloads share.
     clients(given)
     limits_of(chosen, given)
     return with_settings(chosen, given, Workload)

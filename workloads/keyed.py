@@ -48,7 +48,7 @@ class KeyDistribution(Enum):
 
 
 class ReadConsistency(Enum):
-    """The consistency that an object promises to its readers."""
+    """The consistency that an object guarantees to its readers."""
 
     LINEARIZABLE = "linearizable"
     EVENTUAL = "eventual"
@@ -88,7 +88,11 @@ class KeyedWorkload(Workload):
         return 1 if self.is_eventual else 2
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
-        """Return the next call of a process on a key; ``number`` is random, in 0 .. 2**32 - 1."""
+        """Return the next call of a process on a key; ``number`` is random, in 0 .. 2**32 - 1.
+
+        Subclasses take independent choices from different digits of it: ``number % 100`` for the
+        first, ``number // 100 % 3`` for the next, and so on.
+        """
         raise NotImplementedError
 
     def generator(self, rng: random.Random) -> Generator:
@@ -235,7 +239,7 @@ def _reads_of(calls: Iterable[Call]) -> tuple[Call, ...]:
 
 _LOW_32_BITS: Final = 2**32 - 1
 _ZIPF_WEIGHT: Final = 2**20
-"""The Zipf weight of the busiest key. Integer weights give the same draws on every machine."""
+"""The Zipf weight of the busiest key. Integer weights give the same samples on every machine."""
 
 
 def _new_key(number: int) -> KeyState:

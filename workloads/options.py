@@ -134,7 +134,7 @@ class Option:
         return value
 
     def _convert_duration(self, text: str) -> str | float:
-        """Convert a duration, "2s", to a number, if the option's name or meaning has a unit."""
+        """Convert a duration, "2s", to a number, if the option's name or description has a unit."""
         if self.kind in (int, float) and (time_ns := parse_nanos(text)) is not None:
             for label, (pattern, unit_ns) in product((self.attribute, self.description), _UNITS):
                 if re.search(pattern, label):
@@ -157,7 +157,11 @@ def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
 
 
 def declared_options(owner: object, base: type = object) -> list[Option]:
-    """Return the options of ``owner`` without their defaults, which is much faster."""
+    """Return the options of ``owner`` without their defaults, which is much faster.
+
+    Raises:
+        BadSetting: A type annotation cannot be resolved.
+    """
     kind: Any = type(owner)
     return [one for one in _class_options(kind, base) if hasattr(owner, one.attribute)]
 

@@ -146,16 +146,23 @@ def sent_value_kinds(call: Call) -> Iterator[SentValue]:
 def intended_answer(
     shapes: Answers, call: Call, outcome: Ok, sent: Container[SentValue]
 ) -> Ok | None:
-    """Return ``Ok(5)`` for the frozen ``Ok((5,))`` if a list cannot be the answer to ``call``."""
+    """Return ``Ok(5)`` for the frozen ``Ok((5,))`` if a list cannot be the answer to ``call``.
+
+    This detects a client that wrapped its answers in a tuple. Return ``None`` if the tuple may be
+    the real answer; ``sent`` says which kinds of values the run has stored.
+    """
     if (unwrapped := unpack_answers(call, outcome)) is None:
         return None
     if type(call) in shapes:
         fits = is_valid_answer_count(call, 1) and has_shape(shapes, call, outcome.values)
         return unwrapped if not fits and has_shape(shapes, call, unwrapped.values) else None
+    # No shape is declared. If the call cannot have exactly one answer, the tuple is a wrapper.
     if not is_valid_answer_count(call, 1):
         return unwrapped
+    # A user's call may return any list, and so may any call once a list has been stored.
     if not isinstance(call, StockCall) or SentValue.OTHER in sent or unwrapped.values == UNREPORTED:
         return None
+    # A read of a collection returns a list, but not one that holds nil or another list.
     if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SCALAR not in sent):
         return (
             unwrapped

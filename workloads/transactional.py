@@ -70,7 +70,7 @@ class TxnWorkload(Workload):
 
     @property
     def sanity_checkers(self) -> tuple[Checker, ...]:
-        """Return the checkers that check beside that of the consistency model."""
+        """Return the checkers that run beside that of the consistency model."""
         return (OwnWritesChecker(), ReplicationChecker()) if self.demands == "sanity" else ()
 
     def write(self, key: str, value: int) -> MicroOp:

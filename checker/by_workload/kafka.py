@@ -2,7 +2,7 @@
 
 A log may show a message late, so a message that was never polled is no error by itself.  It is lost
 if a later message of the same log was polled, or if a consumer of that log polled after the last
-send of the history and got nothing.  ``commits`` has the rules for committed offsets.
+send of the history and got nothing.  ``committed_offsets.py`` has the rules for commits.
 
 Transactions that did not end well are checked as by Jepsen. Their polls show what is at an offset,
 but deliver nothing. One of unknown outcome has committed if any of its messages was delivered.
@@ -70,7 +70,7 @@ class KafkaChecker:
 
     Attributes:
         atomic: True if the sends of two transactions must appear in the same order in every log.
-            Kafka does not promise that.
+            Kafka does not guarantee that.
 
     Cost: O(n log n) in messages sent and polled.
     """

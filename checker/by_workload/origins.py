@@ -17,7 +17,7 @@ from hearsay.histories.values import fast_value_key
 
 
 class OriginLabels(NamedTuple):
-    """The words of one workload for reads without an origin.
+    """The labels of one workload for reads without an origin.
 
     Attributes:
         source: The publication or test that defines the anomalies.
@@ -34,7 +34,7 @@ class OriginLabels(NamedTuple):
 
     @classmethod
     def with_one_kind(cls, source: str, wrote: str, kind: str) -> OriginLabels:
-        """Return the terms of a workload that has one kind for all three cases."""
+        """Return the labels of a workload that has one kind for all three cases."""
         return cls(source, wrote, kind, kind, kind)
 
 

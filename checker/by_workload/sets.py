@@ -21,7 +21,6 @@ from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.values import fast_value_key
 
 _SOURCE: Final = "Jepsen, set-full"
-"""The most nodes that a headline names."""
 _LABELS: Final = OriginLabels.with_one_kind(_SOURCE, "added", "unexpected-element")
 
 

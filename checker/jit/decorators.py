@@ -1,7 +1,7 @@
 """Decorators that compile JIT functions with numba.
 
 A function that only other JIT functions call is *inner*.  It needs no entry points for Python and
-C, and no place of its own in the cache, since it is compiled into its callers.  Leaving these out
+C, and no entry of its own in the cache, since it is compiled into its callers.  Leaving these out
 halves the compile time.
 """
 

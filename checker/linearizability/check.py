@@ -64,7 +64,7 @@ _EXPLAINED_MAX: Final = 100
 class KeyVerdict:
     """One key's problem (None if it is linearizable), and the name of the algorithm used.
 
-    ``at_ns`` is about when a violation became visible; a search that looks ahead says less.
+    ``at_ns`` is about when a violation became visible; with look-ahead, it may be too early.
     """
 
     problem: Violation | Inconclusive | None
@@ -164,6 +164,9 @@ def find_linearizations(
 
     An order holds every ``Ok`` op of the key and the indeterminate ones that it assumes to have
     happened.  The result is None as well if the budget ran out.
+
+    Raises:
+        UnknownCall, UserCodeFailed: As for ``check``.
     """
     orders: dict[str, tuple[int, ...]] = {}
     initial_count = len(history.initial.calls)
@@ -315,7 +318,8 @@ def _explain_violations(
 ) -> list[Anomaly]:
     """Return an anomaly for each key's violation, and one for each symptom that these would hide.
 
-    Those that no verdict shows only count.
+    Violations beyond those that a verdict shows are not explained. Copies of the last anomaly
+    stand in for them, so that the verdict's count is right.
     """
     keys = sorted(parts, key=lambda key: verdicts[key].at_ns)
     violations = {key: it for key in keys if callable(it := verdicts[key].problem)}

@@ -48,6 +48,9 @@ class LinearizabilityMonitor(Generic[State]):
 
         If checking a single answer takes more than ``budget.states_max`` configurations, the
         monitor stops checking that key.
+
+        Raises:
+            UserCodeFailed: As for ``prepare_model``.
         """
         self.model: Model[State] = prepare_model(model)
         self._budget = budget

@@ -1,4 +1,4 @@
-"""Ask a user's model in such a way that none of its errors can become a verdict."""
+"""Call a user's model in such a way that none of its errors can become a verdict."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _PURITY_STEPS_MAX: Final = 200
 
 
 class DictOrderDependence(CheckerError):
-    """The model depends on the order of a dict's entries, which its states were not to show."""
+    """The model depends on the order of a dict's entries, which its snapshots ignore."""
 
 
 class GuardedModel(ModelProxy):
@@ -55,6 +55,8 @@ class GuardedModel(ModelProxy):
         super().__init__(model, frozenset())
         self._ordered = ordered
         self._wrapped_calls = wrapped
+        # A ``step`` that says ``Ok((value,))`` for ``Ok(value)`` would reject right answers.
+        # Only its source tells that slip from a model that really expects a list.
         self._expects_tuple = False
         with suppress(OSError, TypeError):
             self._expects_tuple = not self._uses_apply and "Ok((" in inspect.getsource(self._method)
@@ -214,7 +216,10 @@ def wrapped_calls(history: History) -> set[type[Call]]:
 def with_initial_states(history: History, model: Model[Any], contents: Any) -> History:
     """Return ``history``, beginning with the state that ``contents`` gives in the form of JSON.
 
-    If the model's keys are independent, each begins so, or ``contents`` is a map by key.
+    If the model's keys are independent, ``contents`` is the state of every key, or a map by key.
+
+    Raises:
+        UnsupportedValue: ``contents`` cannot be frozen.
     """
     states: dict[Any, Value]
     if not model.independent_keys:

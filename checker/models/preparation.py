@@ -72,7 +72,11 @@ def with_watchdog(model: Model[Any], work: Callable[[], T]) -> T:
 
 
 def prepare_model(model: Model[Any]) -> Model[Any]:
-    """Return a deterministic form of ``model`` with hashable states, and only claims that hold."""
+    """Return a deterministic form of ``model`` with hashable states, and only claims that hold.
+
+    Raises:
+        UserCodeFailed: A user's model has neither ``apply`` nor ``step``, or no usable ``initial``.
+    """
     if not is_stock(model):
         return GuardedModel(model, _trusted_hints(model), ordered=True)
     if type(model) is UnorderedQueue:  # The only one that makes choices.

@@ -17,7 +17,7 @@ class ModelProxy(Model[Any]):
     """
 
     def __init__(self, model: Model[Any], hints: frozenset[str]) -> None:
-        """Stand in for ``model``, and repeat only these of its ``hints`` (see ``shortcuts``)."""
+        """Stand in for ``model``, and expose only these ``hints`` (see ``preparation.py``)."""
         self.model = model
         self.name = model.name
         self.initial = model.initial

@@ -1,4 +1,4 @@
-"""Registers: one value that can be read, written, and compared and set; also with versions."""
+"""A register: one value that can be read, written, and compared and set."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ class CasRegister(Model[RegisterState]):
 
         An answered call needs the value that its client got back. An indeterminate compare-and-set
         needs its expected value, since it has no effect otherwise. An ``UNREPORTED`` one needs any
-        other value, which this method cannot say: see ``shortcuts.model_for``.
+        other value, which this method cannot say: see ``preparation.model_for``.
         """
         match call:
             case Read():

@@ -1,4 +1,4 @@
-"""Lists and strings that are appended to, and read as a whole."""
+"""A list that is appended to, and read as a whole."""
 
 from __future__ import annotations
 

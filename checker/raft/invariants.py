@@ -27,7 +27,7 @@ class DeadlineExceeded(Exception):
 FactSource: TypeAlias = Callable[[Ledger], Observations]
 """A function that enters the facts of some evidence in a ledger, and says what it has used.
 
-It reports what one node alone shows to ``ledger.findings``, and calls ``ledger.finish``.  It
+It reports what one node alone shows to ``ledger.violations``, and calls ``ledger.finish``.  It
 may raise ``DeadlineExceeded``.
 """
 

@@ -14,14 +14,14 @@ class KnownLog:
     1. A restart may cut off the end of the log.  That does no harm: the node appends there again
        before it commits or builds on these indexes.
     2. A restart may also undo a truncation.  So wherever the node has ever dropped an entry, the
-       entry is known only during the life that appended it.
+       entry is known only during the incarnation that appended it.
     """
 
     def __init__(self) -> None:
         self._entries: dict[int, KnownEntry] = {}  # By ascending index.
         self._ever_truncated: set[int] = set()
         self._written_since_boot: set[int] = set()
-        """The indexes that were written in this life."""
+        """The indexes that were written in this incarnation."""
         self._end: int | None = None
         """No entry is beyond this index; ``None`` if nothing is known."""
         self._max_index = 0
@@ -82,7 +82,8 @@ class KnownLog:
     def confirm(self, entry: KnownEntry) -> KnownEntry | None:
         """Return the log's version of an entry that the node says it has, if that is certain.
 
-        If their terms differ, a snapshot has replaced the log without a word, and it is forgotten.
+        If their terms differ, a snapshot has replaced the log without an event, and it is
+        forgotten.
         """
         stored = self.get(entry.index)
         if self._end is not None and entry.index > self._end:

@@ -1,6 +1,6 @@
 """Check leader completeness: a new leader must hold all entries committed in earlier terms.
 
-It must also hold all entries that were acknowledged to clients. A *promise* is a log prefix whose
+It must also hold all entries that were acknowledged to clients. A *required prefix* is one whose
 last entry was committed or acknowledged.
 """
 
@@ -54,17 +54,17 @@ class MissingEntries:
 class LeaderCompleteness:
     """Checks that each new leader holds everything committed or acknowledged in earlier terms.
 
-    A log prefix that was committed or acknowledged is called a *promise*. Promises and elections
-    may be recorded in any order. Comparing every promise with every leader's log would be slow, so
+    A log prefix that was committed or acknowledged is *required*. Such prefixes and elections
+    may be recorded in any order. Comparing every prefix with every leader's log would be slow, so
     two summaries are kept, both sorted by term:
 
-    1. A new leader's log is compared with ``_longest_required[k]``, the longest promise in the
-       terms up to ``_required_terms[k]``. That promise contains the others, unless two conflict
+    1. A new leader's log is compared with ``_longest_required[k]``, the longest prefix in the
+       terms up to ``_required_terms[k]``. That prefix contains the others, unless two conflict
        (``_has_diverged``).
-    2. A new promise is compared with ``_common_prefixes[k]``, the common prefix of the logs of all
+    2. A new prefix is compared with ``_common_prefixes[k]``, the common prefix of the logs of all
        leaders elected in term ``_election_terms[k]`` or later.
 
-    Cost: O(log n) per promise and per election on a run that keeps the rule.
+    Cost: O(log n) per prefix and per election on a run that keeps the rule.
     """
 
     def __init__(self, root: Prefix) -> None:

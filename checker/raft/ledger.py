@@ -1,6 +1,6 @@
 """Compare what nodes are known to have done, however little that is and whenever it was seen.
 
-Traces and polls are both boiled down to *facts* that stay true: n0 led term 3, some log had this
+Traces and polls are both reduced to *facts* that stay true: n0 led term 3, some log had this
 entry, that entry is committed.  The order in which facts arrive does not matter.
 """
 
@@ -132,7 +132,7 @@ class Ledger:
     def record_leader_log(self, term: int, last: KnownEntry, witness: Witness) -> None:
         """Record that the log of the leader of ``term`` ended with ``last``, while it led.
 
-        The entries before ``last`` are those that ``record_entry`` has been told of.
+        The entries before ``last`` are those that ``record_entry`` has recorded.
         """
         self._leader_logs.append(_LeaderLog(term, last, witness))
 
@@ -182,8 +182,8 @@ class Ledger:
         """Check leader completeness; call this once, after the last fact.
 
         A leader may lack an older entry that only a later leader commits (Figure 8 of the paper).
-        So a commit without a date binds a leader only if all later leaders lack the entry, too,
-        which can be told only if the ledger ``knows_all_terms`` that had a leader.
+        So if the term of a commit is unknown, a leader that lacks the entry is reported only if all
+        later leaders lack it, too. That requires ``knows_all_terms``: every term with a leader.
         """
         logs = sorted((*self._leader_logs, *self._inferred_leader_logs()), key=lambda log: log.term)
         terms = self.leaders.keys() | self._first_of_term.keys()
@@ -282,7 +282,7 @@ class Ledger:
         position = indexes.index(differs_at)
         around = indexes[
             max(position - CONTEXT_ENTRIES, 0) : position + CONTEXT_ENTRIES + 1
-        ]  # Indexes may leap.
+        ]  # Indexes may have gaps.
         return diff_logs(
             _labelled_log(left[0], one), _labelled_log(right[0], other), differs_at, *around, last
         )

@@ -88,6 +88,7 @@ class RaftMonitor:
         self._event_count += 1
         if not monitor.feed(event) and monitor not in self._waiting:
             self._waiting.append(monitor)
+        # A list, not ``any``: every waiting node is resumed in each round.
         while [waiting for waiting in self._waiting if waiting.resume()]:
             self._waiting = [w for w in self._waiting if w.blocking_event is not None]
 

@@ -1,6 +1,6 @@
-"""Boil partial traces down to facts, and check what one node's trace shows by itself.
+"""Reduce partial traces to facts, and check what one node's trace shows by itself.
 
-Nothing is concluded from the absence of an event.  A node that does not tell of its restarts may
+Nothing is concluded from the absence of an event.  A node that does not record its restarts may
 have restarted between any two events, and a restart may undo whatever was not durable yet.
 """
 
@@ -44,8 +44,8 @@ def record_partial_traces(
     """
     kinds = [{event.type for event in events} for events in traces.values()]
     appending = sum("appended" in each for each in kinds)
-    # Where one log leaps, there are batches or snapshots that no trace tells of.  These may replace
-    # entries unnoticed in the other logs, too.
+    # A gap in one log's indexes means batches or snapshots that no trace records.  These may
+    # replace entries unnoticed in the other logs, too.
     follows_logs = not any(map(_has_index_gaps, traces.values()))
     count = 0
     for (node, events), event_types in zip(traces.items(), kinds, strict=True):
@@ -136,7 +136,7 @@ class _NodeMonitor:
 
     def _reset_volatile_state(self) -> None:
         self._high_water_marks: dict[Invariant, tuple[int, Witness]] = {}
-        """The highest term, commit index and applied index of this life."""
+        """The highest term, commit index and applied index of this incarnation."""
         self._leadership: tuple[int, Witness] | None = None
         self._unsent_votes: dict[int, tuple[str, Witness]] = {}
         self._log.restart()
@@ -234,7 +234,7 @@ class _NodeMonitor:
     def _check_monotonic(
         self, invariant: Invariant, value: int, what: str, witness: Witness
     ) -> None:
-        """Check that ``value`` is not below an earlier one of the same life."""
+        """Check that ``value`` is not below an earlier one of the same incarnation."""
         if (peak := self._high_water_marks.get(invariant)) is not None:
             if invariant is not Invariant.STATE_MACHINE_SAFETY:  # Order is only a part of that.
                 self._violations.checked.add(invariant)
@@ -293,7 +293,7 @@ class _NodeMonitor:
         self._log.truncate(index)
 
     def _knows_committed(self, committed: KnownEntry) -> bool:
-        """Return whether the node has known in this very life that the entry is committed."""
+        """Return whether this incarnation of the node has known that the entry is committed."""
         peak = self._high_water_marks.get(Invariant.COMMIT_POINTS)
         return peak is not None and committed.index <= peak[0]
 

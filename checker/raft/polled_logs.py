@@ -2,13 +2,13 @@
 
 A reading of a log need not be atomic: it may join the head of one log to the tail of another, or
 end early, and a stalled node shows it so for any time. So a single reading shows only that each
-of its entries exists. All else is taken from its *firm* part, which was the same in all readings
+of its entries exists. All else is taken from its *stable* part, which was the same in all readings
 while the log grew more than once, or while the node came to rest::
 
     1.0 s   commit index 4   1/1 2/1 3/1 4/1 5/1 6/1
     1.5 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2
     2.0 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2 8/2
-    firm:                        2/1 3/1 4/1               all three committed
+    stable:                      2/1 3/1 4/1               all three committed
 """
 
 from __future__ import annotations
@@ -57,10 +57,10 @@ class _LogView:
 
 
 def holes_in(by_node: Mapping[str, Sequence[Incarnation]]) -> set[IndexGap]:
-    """Return the leaps between indexes at which a log may have left out entries.
+    """Return the gaps between indexes at which a log may have left out entries.
 
-    The indexes of ZAB and of an oplog leap by nature, and then they do so on most nodes.  Any other
-    leap may be what a snapshot has left between an old piece of the log and the new one.
+    The indexes of ZAB and of an oplog have gaps by nature, and then on most nodes.  Any other
+    gap may be what a snapshot has left between an old piece of the log and the new one.
     """
     indexes: set[int] = set()
     nodes: dict[IndexGap, set[str]] = defaultdict(set)
@@ -157,7 +157,7 @@ class _LogReplay:
 
 
 class _Recorder:
-    """Enters the readings of one life of a node in a ledger, each firm entry only once."""
+    """Enters the readings of one incarnation in a ledger, each stable entry only once."""
 
     def __init__(self, incarnation: Incarnation, ledger: Ledger) -> None:
         self._ledger = ledger
@@ -166,7 +166,7 @@ class _Recorder:
         )
         """The term that the node leads at rest."""
         self._next_ordered = self._next_committed = 0
-        """The indexes from which on the order of entries, and their commits, are still news."""
+        """The first indexes whose order, and whose commit, the ledger does not have yet."""
         self._committed_log: tuple[Sequence[LogEntry], PollWitness] | None = None
         """The longest log that the node has held as committed."""
 
@@ -216,8 +216,9 @@ class _Recorder:
     def _check_kept(self, view: _LogView, witness: PollWitness) -> None:
         """Report if an entry that the node held as committed has changed or is gone.
 
-        This holds only within a life: a node may know of a commit before its own copy is durable.
-        A node that starts over, to copy the log of another, gives up its commit index with the log.
+        This holds only within an incarnation: a node may know of a commit before its own copy is
+        durable. A node that starts over, to copy the log of another, gives up its commit index with
+        the log.
         """
         if self._committed_log is None:
             return
@@ -267,7 +268,7 @@ def _end_index(poll: LogPoll) -> int:
 
 
 def _index_gaps(poll: LogPoll) -> Iterator[IndexGap]:
-    """Yield the leaps that lead to the entries which ``poll`` adds."""
+    """Yield the gaps that lead to the entries which ``poll`` adds."""
     start, stop = poll.kept
     indexes = ([stop - 1] if start < stop else []) + [entry.index for entry in poll.added]
     return ((before, index) for before, index in pairwise(indexes) if index != before + 1)

@@ -30,7 +30,7 @@ class LeaderClaim:
 
     Attributes:
         is_certain: True if it was that very term.
-        next_term: The term that the node showed next in the same life, if any.
+        next_term: The term that the node showed next in the same incarnation, if any.
         after_ns: When the node was last seen to be something else, or else when ``streak`` began.
     """
 
@@ -42,7 +42,7 @@ class LeaderClaim:
 
 
 def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
-    """Yield the claims of one life, without those that a lagging role explains.
+    """Yield the claims of one incarnation, without those that a lagging role explains.
 
     A deposed leader may show the new term before it shows its new role.  And a new leader may show
     an old term: etcd, for one, reports the term of the entry that it applied last.
@@ -106,7 +106,7 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
 
 
 def _rules_out_rivals(incarnations: Sequence[Incarnation]) -> bool:
-    """Return whether several nodes told roles and terms, and no two claimed one term for long.
+    """Return whether several nodes reported roles and terms, and no two claimed one term for long.
 
     A stall may explain such claims, so they prove no violation; but neither the opposite.
     """
@@ -193,8 +193,8 @@ def _lasting_difference(
     """Return an index at which two nodes differ, if neither a lag nor a stall explains that.
 
     They either rest in different states, or work through several indexes until the end and never
-    agree.  In that case every index must be seen, and each digest at one of them only: else it may
-    lag, or be ahead.
+    agree.  In that case the indexes must be consecutive, and each digest seen at only one of them.
+    Otherwise a digest may just be older or newer than the index that was reported with it.
     """
     indexes: dict[object, set[int]] = {}
     for index, streaks in (*one.items(), *other.items()):
@@ -238,7 +238,7 @@ def check_terms(
     """Report if a node went back behind a term in which it had led or committed.
 
     Any other term may have been in its memory only, or on trial (pre-vote).  ``data_loss_times``
-    has the times at which its disk may have lost data, which releases it from its promises.
+    has the times at which its disk may have lost data, after which it may forget its terms.
     """
     floor: _TermFloor | None = None
     for incarnation in incarnations:
@@ -276,7 +276,7 @@ def _regression_witness(
 
     A node that reads its disk shows term 0 or old terms, too.  But it does not lead them, it does
     not stay in them once it has caught up, and it does not go on to win its old term a second time.
-    ``led`` has the terms that it certainly led in this life.
+    ``led`` has the terms that it certainly led in this incarnation.
     """
     term, floor_streak = lower.status.term, floor.streak
     if term in led and lower.polls[0].requested <= led[term].polls[0].requested:

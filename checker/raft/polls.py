@@ -30,7 +30,7 @@ FINAL_POLLING_MAX_NS: Final = 10 * SECOND
 def record_polls(
     polls: Iterable[NodePoll], events: Sequence[Event], ledger: Ledger
 ) -> Observations:
-    """Enter what ``polls`` show in ``ledger``: this is a ``Source`` for ``check_invariants``.
+    """Enter what ``polls`` show in ``ledger``: this is a ``FactSource`` for ``check_invariants``.
 
     Args:
         polls: Statuses and logs, those of each node in the order in which it was asked.
@@ -53,7 +53,7 @@ def record_polls(
 
 
 class SuspectedViolations:
-    """Is true while the latest answers look like a violation, which may be a stall or last."""
+    """Is true while the latest polls look like a violation; more polls may show a mere stall."""
 
     def __init__(self) -> None:
         self._latest: dict[str, Status] = {}

@@ -67,7 +67,7 @@ class ReplicaMonitor:
         """Return the voting members, as this node currently sees them."""
         return self._membership.voters
 
-    # --- life ----------------------------------------------------------------------
+    # --- lifecycle -----------------------------------------------------------------
 
     def record_boot(self, event: Booted, ref: TraceRef, *, first: bool) -> None:
         self._leader_term = None

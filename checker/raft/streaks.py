@@ -1,4 +1,4 @@
-"""The polls of one life of a node, and the streaks in which its answers stayed the same.
+"""The polls of one incarnation of a node, and the streaks in which its answers stayed the same.
 
 A status is a hint. Any of its fields may lag behind the others, and a stalled node shows half of
 a change for as long as the stall lasts. So it proves nothing that an answer *held*, unless the
@@ -45,13 +45,13 @@ class PollWitness:
 
 @dataclass(frozen=True, slots=True)
 class Incarnation:
-    """The ``polls`` of one life of a node, in order.
+    """The ``polls`` of one incarnation of a node, in order.
 
     ``observed_ns[k]`` is the time for which the node had been watched when it got ``polls[k]``.
     The time between two polls counts only up to ``SHORT_HOLD_NS``, because the node may have been
     paused; that of an answer counts only as far as it is usual.
-    ``healed_ns`` is when the run's last fault ended, or ``FOREVER`` if this life is not the last.
-    ``faults`` has the times during which each fault of the run was active.
+    ``healed_ns`` is when the run's last fault ended, or ``FOREVER`` if this incarnation is not the
+    last. ``faults`` has the times during which each fault of the run was active.
     """
 
     polls: Sequence[NodePoll]
@@ -89,7 +89,7 @@ class Incarnation:
 
 @dataclass(frozen=True, slots=True)
 class Streak:
-    """Successive ``polls`` of one life of a node that agree in some respect.
+    """Successive ``polls`` of one incarnation of a node that agree in some respect.
 
     ``is_settled`` is true if they went on until the end of the run, and for long after its last
     fault.
@@ -147,7 +147,7 @@ def progress_index(status: Status) -> int | None:
 def incarnations_of(
     polls: Iterable[NodePoll], faults: Sequence[range]
 ) -> dict[str, list[Incarnation]]:
-    """Return the lives of each node, oldest first; each node's ``polls`` must be in order.
+    """Return the incarnations of each node, oldest first; each node's ``polls`` must be in order.
 
     ``faults`` has the times during which each fault was active.
     """

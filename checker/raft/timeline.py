@@ -1,4 +1,4 @@
-"""Summarize the life of a cluster for reports: who led, who followed whom, how long logs were."""
+"""Summarize a cluster's timeline for reports: who led, who followed whom, how long logs were."""
 
 from __future__ import annotations
 

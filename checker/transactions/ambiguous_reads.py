@@ -24,7 +24,7 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, NO_VERSION, WRITE, TxnColumns
 
 _CANDIDATES_PER_SIDE_MAX: Final = 64
-"""A limit on guessing which write a read saw, when many writes wrote the same value.
+"""A limit on the candidate writes of a read, when many writes wrote the same value.
 
 For a register, the search tries this many writes that completed before the read did, and as many
 that completed after it. For a list, it tries the same total: twice this many appends.
@@ -35,7 +35,7 @@ _INITIAL_WRITER: Final = -1
 _UNDECIDED: Final = -2
 
 Decisions: TypeAlias = Mapping[int, int]
-"""Guesses about which write a read saw, where several wrote the same value.
+"""Decisions about which write a read saw, where several wrote the same value.
 
 The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation).
 """
@@ -72,11 +72,11 @@ class Ambiguity:
     lists: bool
 
     def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
-        """Guess which write each ambiguous read saw, so that ``is_valid`` accepts the guesses.
+        """Decide which write each ambiguous read saw, so that ``is_valid`` accepts the result.
 
-        ``decided`` has the guesses that are already fixed. Return them with all others added, or
+        ``decided`` has the decisions that are already fixed. Return them with all others added, or
         None if no combination is accepted. The likeliest writes are tried first. If that fails,
-        bisection finds the first bad guess, and each alternative for it is tried.
+        bisection finds the first bad decision, and each alternative for it is tried.
         """
         rest: list[tuple[int, int]] = []
         used = set(decided.values())
@@ -111,9 +111,9 @@ class Ambiguity:
         )
 
     def resolve(self, decided: Decisions) -> TxnColumns:
-        """Return a copy of the history in which each ambiguous read saw the write guessed for it.
+        """Return a copy of the history in which each ambiguous read saw the write chosen for it.
 
-        Writes of equal values get distinct version numbers. Reads without a guess in ``decided``
+        Writes of equal values get distinct version numbers. Reads without a decision in ``decided``
         are left out.
         """
         columns = self.columns

@@ -37,7 +37,7 @@ _INTERPRETED: Final = SimpleNamespace(**_JIT_FUNCTIONS)
 def jit_functions(steps: int) -> Any:
     """Return all JIT functions: compiled for a large job, plain Python for a small one.
 
-    Once the JIT functions are loaded, they are used for small jobs too.
+    Once the compiled ones are loaded, they are used for small jobs too.
 
     Args:
         steps: The size of the job: roughly how many array elements the JIT functions will visit.

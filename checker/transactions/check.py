@@ -144,13 +144,21 @@ def check(
 
 
 def columns_of(history: History, workload: str) -> TxnColumns:
-    """Return the transactions of a history as arrays, with its initial state."""
+    """Return the transactions of a history as arrays, with its initial state.
+
+    Raises:
+        KeyError, MalformedHistory: As for ``check``.
+    """
     lists = WORKLOADS[workload].lists
     return to_txn_columns(history.ops, lists=lists, initial=history.initial.contents)
 
 
 def infer_dependencies(history: History, workload: str, assumed: KeyAssumptions | None) -> Inferred:
-    """Return what the reads and writes of a history reveal, without looking for anomalies."""
+    """Return what the reads and writes of a history reveal, without looking for anomalies.
+
+    Raises:
+        KeyError, MalformedHistory: As for ``check``.
+    """
     return _infer(columns_of(history, workload), WORKLOADS[workload], assumed)
 
 

@@ -60,7 +60,11 @@ class TransactionChecker:
         return replace(self, models=models, assumed=assumed) if finals else None
 
     def analyze(self, history: History, budget: Budget) -> TransactionResult:
-        """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
+        """Return the full analysis: dependencies, anomalies, and the models that they rule out.
+
+        Raises:
+            MalformedHistory: An operation is not a transaction of the workload.
+        """
         from hearsay.checker.transactions.check import analyze, columns_of  # noqa: PLC0415  Slow.
 
         columns = columns_of(history, self.workload)

@@ -1,7 +1,7 @@
 """The loops over all micro-operations, which numba compiles for large histories.
 
-They are plain functions on arrays and numbers, so that a small history needs no compiler; the
-function ``engine`` chooses between plain and compiled. They write into arrays that the caller made,
+They are plain functions on arrays and numbers, so that a small history needs no compiler;
+``jit_functions`` chooses between plain and compiled. They write into arrays that the caller made,
 and leave unused entries unchanged. No JIT function calls another.
 
 Arrays are named as in ``hearsay.histories.txn_columns.TxnColumns``. A *version* is a value written
@@ -53,7 +53,7 @@ write-read and read-write dependencies (Adya 1999).
 AUXILIARY: Final = 5
 """The kind of every edge that leaves an auxiliary node (a graph node that is no transaction).
 
-Auxiliary nodes let many dependencies share edges. The path A -rw-> auxiliary -ON-> B stands for one
+Auxiliary nodes let many dependencies share edges. The path A -rw-> auxiliary -> B stands for one
 rw dependency from A to B.
 """
 WW_INFERRED: Final = 6

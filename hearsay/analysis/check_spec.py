@@ -114,7 +114,7 @@ class CheckSpec:
     Attributes:
         name: A label for messages, in the form of an option, such as "--model register".
         codec: The codec in which other tools write such histories.
-        checkers: The checkers that check it.
+        checkers: The checkers to run.
         is_default: True if neither the user nor the file named a model or a workload.
         is_run: True if the history is a run's journal, and is checked by that run's own workload
             and options.
@@ -301,7 +301,7 @@ def _spec_for_model(name: str, requested: CheckOptions) -> CheckSpec:
 def _condition_checker(
     requested: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
 ) -> Checker:
-    """Return the checker of the condition that is asked (by default linearizability)."""
+    """Return the checker of the requested condition (by default linearizability)."""
     name, *others = requested.consistency_models or (LINEARIZABLE,)
     if others:
         raise BadOption("--consistency-model", "give only one for single objects")

@@ -1,4 +1,4 @@
-"""Run checkers, and say what their verdicts guarantee; a crash of one is inconclusive."""
+"""Run checkers; the verdict of one that crashes is inconclusive."""
 
 from __future__ import annotations
 
@@ -53,6 +53,9 @@ def run_checks(
 
     A user's functions go first. If one finds a violation, a search can only add evidence, so it
     gets no more time than the search for evidence has.
+
+    Raises:
+        BadInput: As for ``run_checker``.
     """
     user_verdicts = {
         name: run_checker(checker, history, budget)

@@ -50,7 +50,7 @@ class Diagnosis(NamedTuple):
         at: The time of their error in nanoseconds, if it came before the anomaly showed.
         rule: The protocol rule that they broke; "" to use the general rule for this kind of
             anomaly.
-        hint: The likely error, if the anomaly looks like a common one.
+        hint: The likely mistake, if the anomaly looks like a common one.
     """
 
     description: str = ""
@@ -244,7 +244,7 @@ def _is_unwritten(anomaly: Anomaly) -> bool:
 
 
 def _hint(anomaly: Anomaly, history: History) -> str:
-    """Name the likely error behind a read of something that had not been written; else ""."""
+    """Name the likely mistake behind a read of something that had not been written; else ""."""
     if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
         return ""
     seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))

@@ -1,4 +1,4 @@
-"""Keep the time in which Hearsay itself did not run from breaking a bound in seconds."""
+"""Keep stalls of Hearsay itself from counting against a time limit of the system."""
 
 from __future__ import annotations
 

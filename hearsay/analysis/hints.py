@@ -2,7 +2,7 @@
 
 That a model knows a file's calls is not enough: ``--model set`` can read broadcasts, but would
 demand that every read is up to date. So each suggestion follows from what the file shows about its
-test, and where the file cannot show what the system guarantees, the suggestion names the promise.
+test, and where the file cannot show what the system guarantees, the suggestion names the guarantee.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _ENTRIES_MAX: Final = 20_000
 
 @dataclass(frozen=True, slots=True)
 class _FileFeatures:
-    """A file's format, the names of its calls, and its history in some form."""
+    """A file's format, the names of its calls, and its history as some codec reads it."""
 
     format: str
     functions: frozenset[str]
@@ -122,7 +122,7 @@ _SUGGESTIONS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class _SamplingCodec:
-    """A form that interprets nothing, and only keeps the first entries of a file."""
+    """A codec that interprets nothing, and only keeps the first entries of a file."""
 
     entries: list[HistoryEntry] = field(default_factory=list)
     vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
@@ -142,7 +142,7 @@ class _SamplingCodec:
 def suggest_options(read: Callable[[Codec], ParsedHistory]) -> str:
     """Return the options that suit a file, such as "--workload bank"; "" if none are known.
 
-    ``read`` reads the file in the form that it is given.
+    ``read`` reads the file with the codec that it is given.
     """
     sampler = _SamplingCodec()
     try:
@@ -155,7 +155,7 @@ def suggest_options(read: Callable[[Codec], ParsedHistory]) -> str:
 def _matching_suggestions(
     reading: ParsedHistory, entries: Sequence[HistoryEntry]
 ) -> Iterator[_Suggestion]:
-    """Yield the kinds that fit a file.  Our own formats have no entries, and need no form."""
+    """Yield the kinds that fit a file.  Our own formats have no entries, and need no codec."""
     for suggestion in _SUGGESTIONS:
         codec, history = check_spec_of(suggestion.options).codec, reading.history
         if entries:

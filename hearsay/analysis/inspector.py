@@ -110,7 +110,7 @@ class Inspector:
     def messages(self, moments: Sequence[int]) -> Messages:
         """Return the messages for the report's space-time diagram: those sent near ``moments``.
 
-        By default they are those in the run's ``messages.jsonl``, if it has one.  It is asked
+        By default they are those in the run's ``messages.jsonl``, if it has one.  It is called
         before ``routes`` and ``diagnose``, which may use what it has found out.
         """
         path = RunDirectory(self.directory).messages
@@ -132,7 +132,12 @@ def load_inspector(
 
 
 def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
-    """Return the traces of a run for display.  Unless it has some, this imports no inspector."""
+    """Return the traces of a run for display.  Unless it has some, this imports no inspector.
+
+    Raises:
+        BadInput: ``run.json`` is broken, or a user's inspector cannot be loaded or fails.
+        HistoryError: A trace or the journal is unreadable or malformed.
+    """
     if not run.traces():
         return read_run_traces(run, run.read_record(), journal.events).events()
     run = resolve_in_project(run, {"workload_place": None})

@@ -62,9 +62,9 @@ def checkers_of(options: RunOptions, workload: Workload) -> tuple[Checker, ...]:
 
 
 def apply_guarantee(options: RunOptions, workload: Workload, guarantee: str) -> RunOptions:
-    """Return ``options`` with the consistency model that the system promises.
+    """Return ``options`` with the consistency model that the system guarantees.
 
-    Options that the user has set overrule the promise.
+    Options that the user has set overrule the guarantee.
 
     Args:
         options: The options as they were typed.
@@ -116,7 +116,7 @@ def apply_guarantee(options: RunOptions, workload: Workload, guarantee: str) -> 
 
 
 class InapplicableGuarantee(BadInput):
-    """The system's promise says nothing about what the workload tests."""
+    """The system's guarantee says nothing about what the workload tests."""
 
     def __init__(self, workload: str, guarantee: str, subject: str, suggestion: str) -> None:
         super().__init__(workload, guarantee, subject, suggestion)  # So that it can be pickled.

@@ -88,7 +88,7 @@ def analyze(
     with_workload: bool = True,
     objects: UserObjects = NO_OBJECTS,
 ) -> Analysis:
-    """Read the files of ``run``, and let every checker check them.
+    """Read the files of ``run``, and run every checker on them.
 
     Unless ``with_workload``, the workload's checkers are left out, and its file is not imported.
 

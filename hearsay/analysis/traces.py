@@ -96,7 +96,7 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
     silent = _missing_trace_warnings([node for node in nodes if node not in changed], traces)
     return NodeTraces(
         steps=dict.fromkeys(nodes, ()) | _map_times(traces, to_journal_time),
-        # Hearsay has killed the nodes itself, so torn lines are no news.
+        # Hearsay has killed the nodes itself, so torn lines are expected.
         warnings=(
             *lost,
             *_unknown_field_warnings(traces),
@@ -142,7 +142,7 @@ def _map_times(
 
 
 def _unknown_field_warnings(traces: Mapping[str, PartialTrace]) -> Iterator[str]:
-    """Yield a remark on each unknown field, with the place where it occurs first."""
+    """Yield a remark on each unknown field, with the line where it occurs first."""
     reported: set[str] = set()
     for trace in traces.values():
         for field, line in trace.unknown_fields.items():

@@ -57,7 +57,7 @@ def parse_duration(value: object, unit: Unit = "s") -> float:
 
 
 def parse_whole_duration(value: object, unit: Unit) -> int:
-    """Return ``parse_duration(value, unit)``, but refuse a fraction of the unit, too."""
+    """Return ``parse_duration(value, unit)``, but raise ``BadInput`` for a fraction, too."""
     number = parse_duration(value, unit)
     if not number.is_integer():
         raise BadInput(f"{value} is not a whole number of {_UNIT_NAMES[unit]}")

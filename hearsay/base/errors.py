@@ -1,4 +1,4 @@
-"""The errors that the harness raises, and the exit codes of commands."""
+"""The errors that the harness raises."""
 
 from __future__ import annotations
 

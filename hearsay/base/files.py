@@ -1,4 +1,4 @@
-"""Read and write the harness's files, and walk directories without entering a mount."""
+"""Read, write and hash the harness's files."""
 
 from __future__ import annotations
 

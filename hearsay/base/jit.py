@@ -163,6 +163,7 @@ class _JitDispatcher(cast("Any", CPUDispatcher)):  # type: ignore[misc]
                 with suppress(BlockingIOError):
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break
+                # This is a sleep of 50 ms.
                 select.select([], [], [], 0.05)
             else:
                 self._cache.disable()

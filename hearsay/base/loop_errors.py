@@ -56,7 +56,7 @@ class LoopErrors:
 
 
 def fatal_error_in(context: dict[str, Any]) -> BaseException | None:
-    """Return the error that a loop's exception handler is told of, if it must end the run."""
+    """Return the error that a loop's exception handler receives, if it must end the run."""
     error: BaseException | None = context.get("exception")
     return None if error is None or _packages_in(error) <= _LIBRARIES else error
 

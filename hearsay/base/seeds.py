@@ -1,4 +1,4 @@
-"""Named random streams: drawing from one stream does not affect the others."""
+"""Named random streams: sampling from one stream does not affect the others."""
 
 from __future__ import annotations
 

@@ -125,9 +125,7 @@ class WatchdogThread:
         try:
             self._jobs.put((work, results))
             result, error = _wait_for(results, thread, label, seconds)
-        except (
-            BaseException
-        ):  # In a notebook, it would spin on for as long as the JIT function lives.
+        except BaseException:  # In a notebook, it would spin on for as long as the process lives.
             self._thread = None
             ctypes.pythonapi.PyThreadState_SetAsyncExc(
                 ctypes.c_ulong(thread.ident or 0), ctypes.py_object(KeyboardInterrupt)
@@ -151,6 +149,7 @@ def _serve(jobs: _JobQueue) -> None:
     with suppress(KeyboardInterrupt):  # Its work was given up just as that ended.
         while (job := jobs.get()) is not None:
             try:
+                # The job is (work, result queue); not unpacked, so that one ``del`` frees both.
                 job[1].put((job[0](), None))
             except BaseException as error:  # noqa: BLE001  The caller's thread raises it again.
                 job[1].put((None, error))
@@ -206,7 +205,7 @@ def defined_at(function: Callable[..., object]) -> str | None:
 
 
 def wrap_exception(error: BaseException, function: Callable[..., object]) -> UserException:
-    """Return ``error``, which a call of ``function`` raised, with its place in the user's code."""
+    """Return ``error``, which a call of ``function`` raised, with its location in user code."""
     return UserException(error, _raised_at(error) or defined_at(function))
 
 

@@ -27,10 +27,7 @@ def monotonic_ns() -> int:
 
 
 def clock_offset_ns(clock_id: int) -> int:
-    """Return how far the JIT function's clock no.
-
-    ``clock_id`` is ahead of the monotonic one; 0 if none.
-    """
+    """Return how far the kernel's clock ``clock_id`` is ahead of the monotonic one; 0 if none."""
     try:
         # A delay between the two readings makes the difference smaller.
         return max(time.clock_gettime_ns(clock_id) - time.monotonic_ns() for _ in range(5))
@@ -43,7 +40,7 @@ def utc_now() -> datetime:
 
 
 def fresh_seed() -> int:
-    """Draw a random seed.  It has only 32 bits, so that it is short enough to type again."""
+    """Return a random seed.  It has only 32 bits, so that it is short enough to type again."""
     return int.from_bytes(os.urandom(4), "big")
 
 

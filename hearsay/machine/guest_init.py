@@ -26,7 +26,7 @@ SHARED_DIR: Final = Path("/run/door")
 JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".news", ".interrupt"
 OUTPUT_FILE: Final = "output.log"
 GUEST_DIR: Final = Path("/run/hearsay")
-"""The worker's folder, in memory.  It is copied to the door at the end."""
+"""The worker's folder, in memory.  It is copied to ``SHARED_DIR`` at the end."""
 
 START_NS: Final = 60 * 10**9
 """The work begins at this reading of the monotonic clock, however long its imports took."""
@@ -108,7 +108,7 @@ def _exec_worker(job: dict[str, Any]) -> NoReturn:
 
 
 def _wait(worker: int, until_ns: int) -> bool:
-    """Wait for that time, and bury orphans.  Return false if the worker ends or a program spins."""
+    """Wait for that time, and reap orphans.  Return false if the worker ends or a program spins."""
     while (left_ns := until_ns - time.monotonic_ns()) > 0:  # noqa: TID251  Virtual time.
         siginfo = signal.sigtimedwait(_WAKE_SIGNALS, left_ns / 1e9)
         if siginfo and siginfo.si_signo == signal.SIGUSR1:

@@ -93,7 +93,11 @@ def find_kernel() -> Path:
 
 
 def version_of(kernel: Path) -> str:
-    """Return the version of Linux from which ``kernel`` was built."""
+    """Return the version of Linux from which ``kernel`` was built.
+
+    Raises:
+        EnvironmentFailure: The kernel fails to run.
+    """
     return "".join(_stream_output(kernel, "--version")).strip()
 
 
@@ -103,7 +107,7 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
     Without ``source``, a kernel that is already there is kept.
 
     Raises:
-        BadInput: ``source`` is no archive of a Linux in which the hooks find their places.
+        BadInput: ``source`` is no archive of a Linux to which our hooks apply.
         EnvironmentFailure: A tool is missing or has failed, or ``NoSource``.
     """
     kernel = kernel_path()
@@ -131,7 +135,7 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
 
 @contextmanager
 def _locked_build_dir(parent: Path, progress: Progress) -> Iterator[Path]:
-    """Lend an empty folder in ``parent`` to one build at a time."""
+    """Yield an empty folder in ``parent``, locked for one build at a time."""
     parent.mkdir(parents=True, exist_ok=True)
     with (parent / "lock").open("w") as lock:
         progress("waiting for other builds", None)
@@ -155,7 +159,7 @@ def _unpack(archive: Path, tree: Path) -> Path:
 
 
 def add_hooks(tree: Path) -> None:
-    """Put our additions into the source of Linux; raise ``BadInput`` if one finds no place."""
+    """Put our additions into the source of Linux; raise ``BadInput`` if one does not apply."""
     recipe = _load_recipe()
     for hook in recipe.hooks:
         path = tree / hook.file

@@ -120,7 +120,12 @@ class JobResult:
 
 
 def require_machine(settings: MachineSettings) -> None:
-    """Raise ``EnvironmentFailure`` unless a machine can be started here."""
+    """Check that a machine can be started here.
+
+    Raises:
+        EnvironmentFailure: This host cannot run one.
+        BadInput: This process is itself inside a machine.
+    """
     if (SHARED_DIR / JOB_FILE).exists():
         raise BadInput(
             "the machine of a deterministic run imports this file, and it starts a run again; put"
@@ -148,7 +153,7 @@ def run_in_guest(
 ) -> JobResult:
     """Do ``job``, and put its files into ``directory``.  SIGINT and SIGTERM are passed on to it.
 
-    ``listeners`` get what is told in the machine, by its kind; "time" is the virtual time.
+    ``listeners`` get the messages of ``send_to_host``, by their kind; "time" is the virtual time.
 
     Raises:
         EnvironmentFailure: The machine has crashed or run out of memory, or a program spins.
@@ -176,7 +181,7 @@ def run_in_guest(
 
 
 def _encode_job(job: MachineJob) -> bytes:
-    """Return the job as the first process reads it."""
+    """Return the job as ``guest_init.py`` reads it."""
     settings = structs.asdict(job.settings)
     context = job.inheritance
     timing = settings.pop("seed") % 2**64
@@ -231,7 +236,7 @@ def _boot(settings: MachineSettings, directory: Path) -> Iterator[subprocess.Pop
 
 @contextmanager
 def _reserve_core() -> Iterator[set[int]]:
-    """Lend a core that no other machine has; if there is none, all of them.
+    """Reserve a core that no other machine has; if there is none, all of them.
 
     Only one of a machine's processes runs at a time, and waking the next on another core is slow.
     """
@@ -246,7 +251,7 @@ def _reserve_core() -> Iterator[set[int]]:
 
 
 def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator[tuple[str, Any]]:
-    """Yield what the machine tells, until it has ended or hangs."""
+    """Yield the machine's messages, until it has ended or hangs."""
     watchdog = _Watchdog(kernel.pid)
     buffer = b""
     has_ended = False
@@ -271,7 +276,7 @@ def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator
 
 @dataclass(slots=True)
 class _Watchdog:
-    """Looks at a machine that tells nothing: its clock stands still while a program computes."""
+    """Watches a machine that sends nothing: its clock stands still while a program computes."""
 
     kernel_pid: int
     polls: int = 0
@@ -301,7 +306,7 @@ def _digests(opened: Path) -> dict[str, str]:
         with suppress(OSError, ValueError):
             source = importlib.util.source_from_cache(name) if "__pycache__" in name else name
             path = Path("/", source.lstrip("/"))
-            if path.is_file() and not path.is_relative_to("/proc"):  # The door is there.
+            if path.is_file() and not path.is_relative_to("/proc"):  # ``SHARED_DIR`` is there.
                 digests[str(path)] = digest_of(path)
     return digests
 
@@ -351,7 +356,7 @@ def _raise_if_failed(last: dict[str, Any], job: MachineJob, directory: Path) -> 
 
 
 def work() -> None:
-    """Be the worker: call the job's function, and tell its answer."""
+    """Be the worker: call the job's function, and send its result to the host."""
     job = msgspec.json.decode((SHARED_DIR / JOB_FILE).read_bytes(), type=MachineJob)
     try:
         send_to_host("answer", resolve_name(job.function)(job.argument))

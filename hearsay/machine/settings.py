@@ -16,7 +16,7 @@ class MachineSettings(Struct, frozen=True, kw_only=True, rename="kebab"):
     """What decides the timing in a machine, and its size.
 
     Attributes:
-        seed: The source of all chance in it: the cost of each call, and what programs draw.
+        seed: The source of all randomness: the cost of each call, and programs' random numbers.
         call_ns: The mean cost of a system call.
         sync_us: The mean cost of ``fsync`` and ``fdatasync``.
         stall_every: One system call in so many puts its thread to sleep; 0 for none.
@@ -33,7 +33,7 @@ class MachineSettings(Struct, frozen=True, kw_only=True, rename="kebab"):
 
 
 def machine_settings(overrides: Mapping[str, str], seed: int) -> MachineSettings:
-    """Return the settings with the ``overrides`` values; ``seed`` is the default of its own.
+    """Return the settings with ``overrides`` applied; ``seed`` is the default seed.
 
     Raises:
         BadInput: A name is unknown, or a value is no whole number in its range.

@@ -50,7 +50,7 @@ class RunSummary:
     """One run, as a row of the run store's index.
 
     Attributes:
-        name: The run's place below the store: "register/20261128T101010Z-7".
+        name: The run's path below the store: "register/20261128T101010Z-7".
         verdict: One of ``VERDICTS``.
         sentence: The verdict as a sentence, or why the run cannot be read.
         description: The same without the word for the verdict.
@@ -154,7 +154,7 @@ class RunIndex:
     def close(self) -> None:
         self._database.close()
 
-    # --- questions ---------------------------------------------------------------------
+    # --- queries -----------------------------------------------------------------------
 
     def search(
         self,
@@ -195,7 +195,11 @@ class RunIndex:
     # --- keeping up --------------------------------------------------------------------
 
     def rebuild(self) -> int:
-        """Read all directories again, and return the number of runs."""
+        """Read all directories again, and return the number of runs.
+
+        Raises:
+            EnvironmentFailure: As for ``refresh``.
+        """
         with self._database:
             self._database.execute("delete from run")
             self._database.execute("delete from folder")

@@ -38,6 +38,7 @@ class AllowedRange:
             self.exclusive_min and value == self.minimum
         ):
             return None
+        # A small range of any option is named in full; of a large one, only the violated end.
         if self.maximum <= NODES_MAX:
             return f"{shown} is not between {self.minimum:g} and {self.maximum:g}"
         if value > self.minimum:

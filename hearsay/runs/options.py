@@ -46,7 +46,7 @@ ONLY_BUILT_IN: Final = "Only for the built-in cluster"
 GivenOptions: TypeAlias = Mapping[str, Any]
 """The options that the user has set explicitly, keyed by field name of ``RunOptions``.
 
-For a missing option, a live run uses the default, and a simulated run draws a value from its seed.
+For a missing option, a live run uses the default, and a simulated run derives one from its seed.
 """
 
 
@@ -390,9 +390,8 @@ OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _de
 def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     """Yield the options that are set, each with its value as people would type it."""
     import_path = given.get("workload_place")
-    if import_path is not None and not import_path.endswith(
-        "]"
-    ):  # A system finds its own by their names.
+    # "SYSTEM.workloads[NAME]" is left out: a system finds its own workloads by their names.
+    if import_path is not None and not import_path.endswith("]"):
         given = {**given, "workload": import_path}
     if (alias := given.get("workload_alias") or "") in WORKLOAD_ALIASES:
         preset = WORKLOAD_ALIASES[alias].settings

@@ -81,7 +81,11 @@ def resolve_in_project(
 
 
 def find_relocation(run: RunDirectory, *, for_rerun: bool) -> Relocation:
-    """Return where the checkout that made ``run`` is here: in the first folder with its files."""
+    """Return where the checkout that made ``run`` is here: in the first folder with its files.
+
+    Raises:
+        BadInput: ``run.json`` is broken.
+    """
     record = RunDirectory(run.path).read_record()
     cwd = Path.cwd()
     folder = Path(record.folder or cwd)

@@ -34,7 +34,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
         arguments: The command-line arguments with which the run was originally started.
         clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
             times in traces use that clock.
-        world: The settings of the simulated world, which only the simulator reads; ``None`` for a
+        world: The settings of the simulation, which only the simulator reads; ``None`` for a
             live run.
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.

@@ -133,7 +133,7 @@ class RunDirectory:
 
     @property
     def trace_digests(self) -> Path:
-        """Return the path of the file of trace checksums (see ``hearsay.runs.store``)."""
+        """Return the path of the file of trace checksums (see ``trace_digests.py``)."""
         return self.path / "traces.json"
 
     def traces(self) -> dict[str, Path]:
@@ -194,7 +194,11 @@ class RunDirectory:
             raise BadInput(f"{self.schedule}: {error}") from error
 
     def read_verdict(self) -> Verdict | None:
-        """Return the verdict of the whole run; ``None`` if it was not checked yet."""
+        """Return the verdict of the whole run; ``None`` if it was not checked yet.
+
+        Raises:
+            BadInput: ``verdict.json`` is malformed or of an unknown version.
+        """
         if not self.verdict.exists():
             return None
         return combine(read_verdicts(self.verdict).values())

@@ -1,4 +1,7 @@
-"""Find the target of a command: a run, a history file, or a pipe."""
+"""Find the target of a command: a run, a history file, or a pipe.
+
+The readers go through a file more than once, so a pipe is first copied to a temporary file.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +17,6 @@ from hearsay.base.errors import BadInput
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
 from hearsay.histories.formats.text_file import find_history_file
 from hearsay.histories.formats.traces import find_traces
-
-# Read a history from standard input or another pipe.
-#
-# The readers go through a file more than once, so a pipe is first copied to a temporary file.
 
 STANDARD_INPUT: Final = Path("/dev/stdin")
 

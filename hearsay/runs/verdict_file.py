@@ -97,6 +97,11 @@ def write_verdicts(
     warnings: tuple[str, ...] = (),
     metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> None:
+    """Write ``verdict.json``.
+
+    Raises:
+        OSError: The file cannot be written.
+    """
     write_atomically(path, encode_verdicts(verdicts, warnings, metrics) + b"\n")
 
 

@@ -1,8 +1,8 @@
 """Load the workload of a run, apply its options, and check that a user's workload is complete.
 
-A user's workload is found by its *place*: ``FILE.py:NAME``, or ``FILE.py:SYSTEM.workloads[NAME]``
-if a system lists it.  A run stores the place, with an absolute path, so that it can be checked
-again.
+A user's workload is found by its *import path*: ``FILE.py:NAME``, or
+``FILE.py:SYSTEM.workloads[NAME]`` if a system lists it.  A run stores it with an absolute file
+name, so that the run can be checked again.
 """
 
 from __future__ import annotations
@@ -105,7 +105,7 @@ def absolute_import_path(import_path: str, default: str = "workload") -> str:
 
 
 def workload_import_path(system: str, chosen: Workload) -> str:
-    """Return the place of a workload that the system at the place ``system`` lists."""
+    """Return the import path of a workload that the system at ``system`` lists."""
     return f"{absolute_import_path(system, 'system')}.workloads[{chosen.name}]"
 
 

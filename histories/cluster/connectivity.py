@@ -15,7 +15,11 @@ _STOPS_NODE: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
 def connected_nodes(
     faults: Iterable[FaultBegan], nodes: Iterable[str], prefer: str = ""
 ) -> frozenset[str]:
-    """Return many of ``nodes`` that run and all hear each other; if it can be, with ``prefer``."""
+    """Return a large set of running ``nodes`` that all hear each other.
+
+    Nodes with the most cut links are dropped greedily, so the set need not be the largest. In a
+    tie, the node ``prefer`` is kept.
+    """
     rest = set(nodes)
     cuts = set[frozenset[str]]()
     for fault in faults:

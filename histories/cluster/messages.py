@@ -1,7 +1,7 @@
 """The record of the messages that nodes, services and clients send each other.
 
-A run's ``messages.jsonl`` has one ``RecordedMessage`` on each line, in the order in which their
-fates became known.  Its last line has the ``MessageCounts``.
+A run's ``messages.jsonl`` has one ``RecordedMessage`` on each line, in the order in which they
+arrived or were lost.  Its last line has the ``MessageCounts``.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class MessageWriter:
         kind: str,
         body: bytes,
     ) -> None:
-        """Record a message, once its fate is known; see ``RecordedMessage``.  This never raises."""
+        """Record a message once it arrived or is lost; see ``RecordedMessage``.  Never raises."""
         self._total += 1
         self._between_servers += not (is_client(source) or is_client(target))
         if self._bytes_left <= 0:

@@ -69,7 +69,7 @@ class _Poll(Struct, frozen=True, kw_only=True, tag_field="poll"):
     """An answer that ``node`` gave at some time between ``requested`` and ``answered``.
 
     Both times are on the journal's clock.  ``incarnation`` is the number of the node's starts so
-    far, from 1; the whole answer comes from that life.
+    far, from 1; the whole answer comes from that incarnation.
     """
 
     node: str
@@ -85,10 +85,10 @@ class StatusPoll(_Poll, frozen=True, kw_only=True, tag="status"):
 
 
 class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
-    """A node's log, as its difference from the node's previous ``LogPoll``, of whichever life.
+    """A node's log, as its difference from the node's previous ``LogPoll``, of any incarnation.
 
     The log consists of the previous log's entries with indexes in ``range(*kept)``, and then
-    ``added``.  Its indexes ascend.  They may begin anywhere (after a snapshot, say), and may leap,
+    ``added``.  Its indexes ascend.  They may begin anywhere (after a snapshot, say), and have gaps,
     as ZAB's zxids and an oplog's timestamps do.  If the system has a status, that is asked right
     before and right after the log.
     """

@@ -35,7 +35,7 @@ class Booted(TraceEvent, frozen=True, tag="booted"):
 
     ``incarnation`` numbers the node's starts from 1; if the node dies before its first
     ``persisted`` event, the next start reuses the number. ``log_digest`` is the chained digest of
-    the recovered log (see ``chain`` in ``hearsay.checker.raft``), 0 if the log is empty.
+    the recovered log (see ``checker/raft/log_digest.py``), 0 if the log is empty.
     ``members`` are the voters according to that log.
 
     ``snapshot_index`` and ``image_digest`` describe the snapshot that the state machine starts

@@ -35,7 +35,7 @@ class Alternative(NamedTuple):
 
 
 class Assembled(NamedTuple):
-    """Another tool's history, converted to operations.  For the fields see ``read.Reading``."""
+    """Another tool's history, converted to operations.  See ``read.ParsedHistory``."""
 
     history: History
     left_out: tuple[tuple[str, int], ...]

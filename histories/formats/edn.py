@@ -11,7 +11,7 @@ Integers and strings are copied, with commas between neighbours.  The pieces of 
 such as ``{:type :ok, :value [[:r``, recur all the time, so their translations are cached.
 
 Nothing is evaluated, and tags are dropped.  The fast path keeps no positions: if something is
-wrong, ``scan_spans`` goes through the text again, slowly, and finds the place.
+wrong, ``scan_spans`` goes through the text again, slowly, and finds the position.
 """
 
 from __future__ import annotations

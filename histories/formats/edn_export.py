@@ -55,7 +55,7 @@ def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Expo
 
     Args:
         history: The operations and faults.
-        codec: The form in which the export will be read back.
+        codec: The codec with which the export will be read back.
         events: The journal, if the history is a run's. Without it, the export is plain.
     """
     lines = lines_of(_drop_store_name(history))
@@ -93,7 +93,7 @@ def parse_events(
     """Return the journal in the records of an export, in order, by the index of the record.
 
     Raises:
-        MalformedRecord, CodecError: A record is malformed, or does not fit the form.
+        MalformedRecord, CodecError: A record is malformed, or does not fit the codec.
     """
     records = dict(maps)
     entries = list(jepsen.entries((at, _strip_hearsay_field(each)) for at, each in records.items()))

@@ -201,7 +201,7 @@ def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
         ) from error
     try:
         if _is_answered(operation):
-            _ = operation.actions
+            _ = operation.actions  # This only validates: the property raises ValueError.
     except ValueError as error:
         raise MalformedRecord(str(error), number, "Output") from error
     return number, operation

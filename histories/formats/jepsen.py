@@ -144,7 +144,7 @@ class JepsenReader:
 
 
 def _completes(completion: Mapping[Data, Data], invocation: Mapping[Data, Data]) -> bool:
-    """Return whether the completion ``completion`` may belong to the invocation ``invocation``."""
+    """Return whether ``completion`` may belong to ``invocation``."""
     return all(
         completion.get(name) is None or _fills_in(completion[name], invocation.get(name))
         for name in ("f", "key", "value")

@@ -97,7 +97,7 @@ class LogFile:
         """Yield the index and the fields of each line that is an entry.
 
         Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
-        raises ``MalformedHistory``, unless ``self.mixed``.
+        raises ``MalformedHistory``, unless ``self.has_other_lines``.
         """
         pattern, may_continue = self._pattern, False
         for number, line in enumerate(self.source.lines(progress)):

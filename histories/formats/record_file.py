@@ -96,7 +96,7 @@ class RecordFile:
         raise AssertionError("the entry was not found when the file was read again")
 
     def nesting_error(self) -> MalformedHistory:
-        """Return the error for a value that is nested too deeply, with its place."""
+        """Return the error for a value that is nested too deeply, with its location."""
         for chunk in self.chunks():
             try:
                 list(scan_spans(chunk.text))
@@ -139,8 +139,8 @@ def _parse_chunk(
 def _parse_complete_values(text: str, end: int) -> tuple[list[Data], int]:
     """Parse the complete values that begin ``text``; return them and the offset just past them.
 
-    ``end`` is a guess at that offset, so ``values(text[:end])`` is tried first. If that fails, as
-    when the guess cuts a value in two, a slower scan finds the true offset.
+    ``end`` is a guess at that offset, so ``parse_values(text[:end])`` is tried first. If that
+    fails, as when the guess cuts a value in two, a slower scan finds the true offset.
     """
     try:
         return parse_values(text[:end]), end

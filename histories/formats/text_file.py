@@ -78,7 +78,8 @@ def find_history_file(path: Path) -> Path:
 def sources_of(path: Path) -> list[TextFile]:
     """Return the files of the history at ``path``: nearly always one.
 
-    See ``find_history_file``.
+    Raises:
+        UnreadableHistory: As for ``find_history_file``.
     """
     found = find_history_file(path)
     return [

@@ -230,7 +230,7 @@ def _call_positions(entries: Sequence[HistoryEntry]) -> Iterator[tuple[int, int]
 def _monotonic_per_process(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return ``times``, each raised to at least the previous time of the same process.
 
-    Raises Unreadable if that takes more than ``JITTER_MAX_NS``, or than a typical call lasts.
+    Raises CodecError if that takes more than ``JITTER_MAX_NS``, or than a typical call lasts.
     """
     durations = (times[ended] - times[begun] for begun, ended in _call_positions(entries))
     tolerance_ns = min(

@@ -29,7 +29,7 @@ _PADDING: Final = b"\0 \t\r\n"
 _STRING: Final = re.compile(rb'"(?:[^"\\]|\\.)*+"')
 _OPENING: Final = re.compile(rb'\{\s*"')
 _OPENINGS_MAX: Final = 8
-"""The next life's event is looked for at the last so many braces of a torn line."""
+"""The next incarnation's event is looked for at the last so many braces of a torn line."""
 
 
 def find_traces(directory: Path) -> dict[str, Path]:
@@ -104,7 +104,7 @@ def _parse_event(
 
 
 def _recover_torn_line(line: bytes) -> bytes | None:
-    """Return what the next life wrote behind a torn event in ``line``; ``None`` if none is torn."""
+    """Return what a restarted node wrote after a torn event in ``line``; ``None`` if not torn."""
     openings = [found.start() for found in _OPENING.finditer(line, 1)]
     for start in reversed(openings[-_OPENINGS_MAX:]):
         head = line[:start].rstrip(_PADDING)

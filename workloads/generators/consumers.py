@@ -1,4 +1,4 @@
-"""Consumers of logs, which keep their place either by themselves or by committing offsets."""
+"""Consumers of logs, which keep their position either by themselves or by committing offsets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Explain reads that returned to an old value, and reads that took long.
+"""Explain reads that returned an overwritten value which no write can have restored.
 
 Suppose that a register held A, then B, and a later read returns A.  Some write of A (a *source*)
 must then have taken effect after B.  Each candidate is ruled out for one of three reasons: it had
@@ -105,9 +105,9 @@ class _OldValueExplainer:
         return self.model.needs(self.reader.call, answer_of(self.reader))
 
     def _last_conflicting_op(self) -> Op | None:
-        """Return the latest op that shows that the value seen by ``self.seer`` was gone, or None.
+        """Return the latest op that shows that the value seen by ``self.reader`` was gone, or None.
 
-        Such an op saw or wrote another value, and ended before ``self.seer`` began.
+        Such an op saw or wrote another value, and ended before ``self.reader`` began.
         """
         before = [
             op

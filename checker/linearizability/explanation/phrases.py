@@ -1,4 +1,4 @@
-"""The phrases of which explanations are made, and the symptoms that they name."""
+"""The phrases of which explanations are made."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Explanation(NamedTuple):
     """An explanation of a violation, and the two parts of its headline.
 
     Attributes:
-        symptom: One of ``symptoms``.
+        symptom: One of the constants in ``symptoms.py``.
         description: The full explanation.
         title: The headline's first part ("Stale read"); empty if there is no headline.
         brief: The headline's second part, which says who did what; empty likewise.

@@ -128,7 +128,7 @@ def _overlapping(part: History, culprit: Op) -> list[Op]:
 def _conflicting_ops(
     part: History, culprit: Op, model: Model[Any], budget: Budget
 ) -> tuple[tuple[Op, ...], bool]:
-    """Return the concurrent answers that make ``culprit`` impossible, and whether none is spare."""
+    """Return the concurrent answers that rule out ``culprit``, and whether the set is minimal."""
     overlapping = _overlapping(part, culprit)
     begun = [op for op in part.ops if op.invoked <= culprit.completed]
     unused_process = max(op.process for op in begun) + 1

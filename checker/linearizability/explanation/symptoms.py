@@ -60,9 +60,10 @@ class MissedWrite(NamedTuple):
 
 
 class MissedWrites:
-    """Tells stale reads from lost writes, by all the misses in ``parts``: keys of ``history``.
+    """Tells stale reads from lost writes, by looking at the missed writes of many keys.
 
-    One key often cannot tell, since its next write replaces the missed one.
+    ``parts`` has those keys, each with its part of ``history``. One key is often not enough, since
+    its next write replaces the missed one.
     """
 
     def __init__(
@@ -90,7 +91,7 @@ class MissedWrites:
         )
 
     def lost_in_a_crash(self) -> MissedWrite | None:
-        """Return a miss of a write from before a crash, if there are several and none is back."""
+        """Return one miss if several writes from before a crash are missed, and none reappears."""
         for crash in self._crashes:
             across = [
                 miss
@@ -115,7 +116,7 @@ def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable
             write_indices[value].append(len(writes))
             writes.append(op)
     times = [write.invoked for write in writes]
-    # The last place, -1, stands for the initial value.
+    # The last index, -1, stands for the initial value.
     written_by_ns = [op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes] + [
         -1
     ]

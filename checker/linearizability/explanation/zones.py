@@ -1,6 +1,6 @@
 """Find when a register certainly held a value: the zones of Gibbons & Korach (1997).
 
-If a value was written only once, the register holds it for one unbroken stretch of time, its
+If a value was written only once, the register holds it for one unbroken period of time, its
 *zone*.  The zone begins no later than the earliest completion among the operations on the value,
 and ends no earlier than their latest invocation.  Values linked by compare-and-sets follow each
 other without anything in between, so they share one zone.
@@ -23,14 +23,14 @@ _START: Final = Nanos(-1)
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """A stretch of time in which the register must have held ``values``, one after the other.
+    """A period of time in which the register must have held ``values``, one after the other.
 
     It lasts at least from the completion of ``first`` to the invocation of ``last``.
 
     Attributes:
         values: One value, or several that compare-and-sets link into a chain.
         first: The first op to complete among those that wrote or saw these values; None if they
-            include the initial value, so that the stretch begins with the history.
+            include the initial value, so that the zone begins with the history.
         last: The last op to be invoked among those that wrote or saw these values.
     """
 

@@ -1,6 +1,6 @@
 """Find violations that involve a value written only once, even if a register's other values repeat.
 
-If only one write can have installed a value, the register holds that value during one stretch of
+If only one write can have installed a value, the register holds that value during one period of
 time, whatever the rest of the history is like (Gibbons & Korach 1997). Three things are therefore
 impossible: to see a value that nothing installed, to see a value before its only write began,
 and to write one value while the register must hold another.
@@ -94,7 +94,7 @@ def _find_write_in_zone(
     seen, at = np.unique(read_value[readers], return_index=True)
     if not seen.size or not answered.size:
         return None
-    # The register must hold a value during its *stretch*: from the first completion (of the op
+    # The register must hold a value during its *zone*: from the first completion (of the op
     # ``begins``) to the last invocation (of the op ``ends``) among the ops on that value.
     begins = writer[seen]
     begins = np.where(completed[readers[at]] < completed[begins], readers[at], begins)
@@ -102,7 +102,7 @@ def _find_write_in_zone(
     ends = by_invocation[np.unique(read_value[by_invocation], return_index=True)[1]]
     order = np.argsort(completed[begins], kind="stable")
     begins, ends, seen = begins[order], ends[order], seen[order]
-    # ``longest[i]`` is the stretch that ends last among the stretches 0 to i.
+    # ``longest[i]`` is the zone that ends last among the zones 0 to i.
     until = invoked[ends]
     latest = np.maximum.accumulate(until)
     longest = np.maximum.accumulate(np.where(until == latest, np.arange(until.size), 0))

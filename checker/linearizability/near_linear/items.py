@@ -56,10 +56,8 @@ FOREVER if the item was never taken.
 ) = range(10)
 """The result codes of checking one queue, stack or priority queue.
 
-FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided;
-``UNDECIDED_REASONS`` says why. The others are violations: see ``HINTS``, and for ORDER (items left
-in the wrong order), EMPTY (wrongly found empty) and UNTAKEN (an item was skipped), the module of
-each data type.
+VALID means that no violation was found. The keys of ``UNDECIDED_REASONS`` mean undecided. The
+others are violations: see ``HINTS`` here, and ``_HINTS`` in the module of each data type.
 """
 
 UNDECIDED_REASONS: Final = {

@@ -1,6 +1,6 @@
 """Decide whether a list that is appended to and read whole is linearizable.
 
-A list only grows, so every read is a prefix of the longest one. That gives the place of each
+A list only grows, so every read is a prefix of the longest one. That gives the position of each
 element that was seen, and thereby the order of the operations, which must not contradict real time.
 
 Example: 1 is appended in [0, 1], 2 in [2, 3], and a read answers [2, 1]. So 2 was appended first,
@@ -32,8 +32,8 @@ UNSEEN: Final = -1
 INCOMPATIBLE: Final = -2
 """Markers in the result of ``list_positions``.
 
-UNSEEN marks the append of an element that no read shows. ODD marks a read that is not a prefix of
-the longest list read.
+UNSEEN marks the append of an element that no read shows. INCOMPATIBLE marks a read that is not a
+prefix of the longest list read.
 """
 
 _CALLS: Final = ("append", "read")
@@ -61,11 +61,11 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
     appended once.
 
     Correctness: A list only grows, so everything that was read is a prefix of the longest read,
-    which gives the place of each element that was seen. That orders the operations: append of the
-    first element, reads of length 1, append of the second, and so on. Appends that nobody saw come
-    last, in any order. Reads of the same length may also be in any order. A linearization exists
-    unless that order contradicts real time, which one pass checks by keeping the latest invocation
-    so far. An indeterminate append that nobody saw need not have happened.
+    which gives the position of each element that was seen. That orders the operations: append of
+    the first element, reads of length 1, append of the second, and so on. Appends that nobody saw
+    come last, in any order. Reads of the same length may also be in any order. A linearization
+    exists unless that order contradicts real time, which one pass checks by keeping the latest
+    invocation so far. An indeterminate append that nobody saw need not have happened.
 
     Cost: O(n + the elements of the distinct lists read).
     """
@@ -73,9 +73,9 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
 
 def list_positions(rows: Rows) -> Int64s:
-    """Return each row's place in the longest list that was read from its key, shape (n,).
+    """Return each row's position in the longest list that was read from its key, shape (n,).
 
-    The place of an append is the index of its element; that of a read is the length read. It is
+    The position of an append is the index of its element; that of a read is the length read. It is
     ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``INCOMPATIBLE``
     for a read that is not a prefix of the longest.
 

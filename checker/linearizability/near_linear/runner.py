@@ -4,7 +4,7 @@ An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly b
 A history says more, since the operations of one process follow one another even where they *touch*:
 one begins at the very moment at which the other ends. ``run_algorithm`` therefore runs the
 algorithm twice if a process has such operations. The original times allow more orders than the
-history does, so a violation found with them is certain. The times from ``ties.spread``, which moves
+history does, so a violation found with them is certain. The times from ``break_ties``, which moves
 touching operations apart, allow fewer orders, so a linearization found with them is certain.
 Anything else stays undecided.
 """

@@ -100,20 +100,20 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
 
 def chain_positions(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Sort the sets that reads returned by size, and find the place of each op in that order.
+    """Sort the sets that reads returned by size, and find the position of each op in that order.
 
     Each key is treated separately. Return two arrays with one entry per op, ``pos`` and
     ``new_count``. For example, if reads returned {a} and {a, b, c}:
 
-        op              place   fresh
+        op              pos     new_count
         add a           0               a first appears in set 0
         read {a}        0       1       set 0 has one new element
         add b           1               b first appears in set 1
         read {a, b, c}  1       2       set 1 has two new elements
         add d           UNSEEN          no read saw d
 
-    A read has the place ``INCOMPATIBLE`` if it is malformed or lacks an element of the set sorted
-    before it. Ops other than adds and successful reads have the place ``UNSEEN``.
+    A read has the position ``INCOMPATIBLE`` if it is malformed or lacks an element of the set
+    sorted before it. Ops other than adds and successful reads have the position ``UNSEEN``.
     """
     pos, new_count = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -448,7 +448,7 @@ def _check_per_element(  # type: ignore[no-untyped-def]
 
     This requires a history without reads of the whole set. The code is ``_AMBIGUOUS`` if some
     element may have been added twice. ``effect_time`` and ``tiebreak`` are outputs: sorting the ops
-    by them gives a linearization, and an op with step -1 is left out.
+    by them gives a linearization, and an op with the tiebreak -1 is left out.
     """
     code = _index_elements(
         low, high, kind, outcome, completed, argument, result, by_value, culprits, tiebreak

@@ -1,4 +1,4 @@
-"""Use later answers to prune the search: for single values, and for lists and queues.
+"""Use later answers to prune the search, for models whose state is a single value.
 
 Two facts spare the search most of its work where values are unique:
 

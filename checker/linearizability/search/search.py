@@ -8,7 +8,7 @@ invocation to its return.  An *observer*, such as a read, changes no state; a *m
 rules keep the set small:
 
 1. A configuration consists of the state, the open mutators that have taken effect, the open
-   observers that still wait for a state that fits their answer (*owed*), and the number of
+   observers that still wait for a state that fits their answer (*pending*), and the number of
    indeterminate operations of each kind that have taken effect (*used*).  So memory depends on
    how many operations are open at one time, not on the length of the history.
 2. Observers are linearized as soon as the state agrees with their answer.  Waiting could not help:
@@ -212,7 +212,7 @@ class _IndeterminateGroup:
     """Indeterminate operations with equal calls, which are interchangeable.
 
     Exception: an op that began just as its process's previous op ended must still follow that op,
-    so it is a kind by itself. ``predecessor`` is then the previous op's bit in ``_Search._bits``,
+    so it forms its own group. ``predecessor`` is then the previous op's bit in ``_Search._bits``,
     else 0.
     """
 

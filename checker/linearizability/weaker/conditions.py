@@ -70,6 +70,13 @@ class WeakerChecker:
         return self.condition.value
 
     def check(self, history: History, budget: Budget) -> Verdict:
+        """Check ``history`` for the condition.
+
+        Raises:
+            NoSuchCondition: The condition is not defined for the model.
+            UnknownCall: The model does not know some call.
+            UserCodeFailed: The model is a user's, and has an error.
+        """
         return check_with_model(self.model, history, partial(self._check, budget=budget))
 
     def _check(self, history: History, model: Model[Any], budget: Budget) -> Verdict:

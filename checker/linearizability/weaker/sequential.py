@@ -127,7 +127,8 @@ class _Search(Generic[State]):
         self.farthest: _Configuration[State] | None = None
         programs: dict[int, list[Op]] = {}
         keys: dict[str, int] = {}
-        # For each op that its process left behind: that process's program, and its length then.
+        # A timed-out op (see ``Op.left_by``) must follow the earlier ops of its original process.
+        # This maps its index to the number of that process's program, and the count of those ops.
         self._prerequisites: dict[int, tuple[int, int]] = {}
         for op in ops:
             keys.setdefault(object_key(op.call, model), len(keys))
@@ -168,7 +169,7 @@ class _Search(Generic[State]):
                 return None
             if len(self.seen) % _STATES_PER_DEADLINE_CHECK == 0 and self._budget.deadline():
                 return None
-            # An op that the evidence does without may have had no effect.
+            # Also try to skip each op that shrinking made indeterminate: it may have had no effect.
             work.extend(
                 self._apply_reads(
                     _Configuration(

@@ -38,7 +38,7 @@ def adjacency(src: Array, start: Array, order: Array) -> None:
         u = src[e] + 1
         start[u] -= 1
         order[start[u]] = e
-    # Now start[u + 1] is where the edges of u begin, so shift all entries down by one place.
+    # Now start[u + 1] is where the edges of u begin, so shift all entries down by one.
     for u in range(nodes):
         start[u] = start[u + 1]
     start[nodes] = len(src)
@@ -154,13 +154,13 @@ def shortest_cycle(
 
     The pattern is an automaton: it starts in state 0, an edge of kind c takes it from state s to
     ``table[s, c]`` (-1: forbidden), and ``accepts`` marks its final states. The search is breadth
-    first over *places*: (node, state) pairs, packed as ``node * len(table) + state``. It avoids
+    first over *positions*: (node, state) pairs, packed as ``node * len(table) + state``. It avoids
     ``banned`` nodes, and ``auxiliary`` nodes add no length. Node u's outgoing edges are
     ``order[start[u] : start[u + 1]]``; ``edges`` has the rows source, target, kind and key.
 
-    Return the cycle's last place (-1 if none is within ``length_max``), and the numbers of edges
-    examined and places reached. ``queues[2]`` receives those places. ``bfs_tree`` receives each
-    one's distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
+    Return the cycle's last position (-1 if none is within ``length_max``), and the numbers of edges
+    examined and positions reached. ``queues[2]`` receives those positions. ``bfs_tree`` receives
+    each one's distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
     """
     states = table.shape[0]
     same_key = table.shape[1] > SAME_KEY

@@ -132,7 +132,7 @@ class Edges:
 def estimate_steps(columns: TxnColumns) -> int:
     """Estimate how many array elements the JIT functions visit to infer the dependencies.
 
-    The estimate decides whether JIT functions are worth loading. It is quadratic in the length
+    The estimate decides whether compiled code is worth loading. It is quadratic in the length
     of a transaction, because the micro-operations of a transaction are compared with each other.
     """
     lengths = np.diff(columns.offset)

@@ -324,7 +324,7 @@ def _key_accesses(inferred: Inferred) -> Iterator[_KeyAccess]:
                     versions + key if empty else int(columns.seen[start])
                 )
         for key, slots in ends.items():
-            # A value that was written twice has no single place in the order.
+            # A value that was written twice has no single position in the order.
             if once := [slot for slot in slots if slot >= versions or not writes.repeated[slot]]:
                 yield _KeyAccess(int(txn), key, once[0], once[-1])
 

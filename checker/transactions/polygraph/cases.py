@@ -2,8 +2,8 @@
 
 Such a model holds if the writes of each key can be ordered so that no cycle arises which the model
 forbids (Adya 1999). All of these models forbid G1c, so one order of commits orders every key. The
-search guesses that order, and looks for a forbidden cycle. If it finds one, then one of the few
-guesses on which the cycle rests must be wrong, and each is reversed in turn.
+search picks such an order, and looks for a forbidden cycle. If it finds one, then one of the few
+decisions on which the cycle rests must be wrong, and each is reversed in turn.
 
 Example: A and B write x, and C reads first A's x, then B's. If A wrote first, C missed B's write
 although it saw it; if B did, C missed A's. Consistent view allows neither.
@@ -110,7 +110,7 @@ class CaseSearch:
         """Return whether there is such an order.
 
         Cost: one search for cycles if transactions wrote in the order in which they ended;
-        otherwise one more for each guess that is reversed.
+        otherwise one more for each decision that is reversed.
         """
         try:
             refutation = self._refute(())
@@ -152,7 +152,7 @@ class CaseSearch:
         return _Refutation(frozenset(conflict_set), (case, *cases))
 
     def _ranks(self, fixed: Sequence[Pair]) -> Int64s | None:
-        """Guess each node's place in the order of commits; return None if there is no order.
+        """Choose each node's position in the order of commits; return None if there is no order.
 
         Within what is known and ``fixed``, transactions commit in the order in which they ended.
         """
@@ -228,7 +228,7 @@ class CaseSearch:
 
         Args:
             order: The writes, sorted by key and then by ``rank``.
-            rank: The place of each transaction in the order of commits.
+            rank: The position of each transaction in the order of commits.
         """
         accesses, columns = self._accesses, self._inferred.columns
         sort_keys = list(

@@ -45,7 +45,7 @@ class SessionChains:
         count: Number of chains.
         chain: The chain of each transaction; an extra last element gives the initial state a chain
             of its own.
-        position: The place of each transaction in its chain, from 1 on.
+        position: The position of each transaction in its chain, from 1 on.
         previous: The predecessor of each transaction in its chain, or -1.
         are_processes: True if each chain has the transactions of only one process.
     """
@@ -99,7 +99,7 @@ class ReachabilityMatrix:
     Args:
         accesses: The reads and writes of the transactions.
         src, dst: The direct edges; transaction ``dst[i]`` must see the writes of ``src[i]``.
-        jit: The namespace of JIT function functions that ``engine`` returns.
+        jit: The JIT functions, as returned by ``jit_functions``.
 
     Attributes:
         topo_order: The transactions in topological order; None if there is a cycle.
@@ -253,7 +253,7 @@ def read_atomic_overwrites(accesses: Accesses, process: Int64s | None, jit: Any)
         accesses: The reads and writes of the transactions.
         process: The process of each transaction, or None. If given, a transaction must also see the
             writes of the earlier transactions of its process.
-        jit: The namespace of JIT function functions that ``engine`` returns.
+        jit: The JIT functions, as returned by ``jit_functions``.
     """
     key, txns = accesses.key, accesses.txns
     sequence = np.arange(txns - 1) if process is None else stable_argsort(densify(process))

@@ -1,4 +1,4 @@
-"""Keep the guesses of a search, and learn from each conflict which of them exclude each other.
+"""Keep the decisions of a search, and learn from each conflict which ones exclude each other.
 
 This is conflict-driven clause learning (Marques-Silva & Sakallah 1999), with two watched literals
 in each clause (Moskewicz et al. 2001). A *literal* is a number that stands for a statement, and
@@ -15,12 +15,12 @@ Clause: TypeAlias = list[int]
 
 
 class CdclSolver:
-    """The literals that are guessed or implied at present, and the clauses learned so far.
+    """The literals that are decided or implied at present, and the clauses learned so far.
 
-    The *level* of a literal is the number of guesses that were in force when it came to hold.
+    The *level* of a literal is the number of decisions that were in force when it came to hold.
 
     Attributes:
-        is_true: True for each literal that is guessed or implied.
+        is_true: True for each literal that is decided or implied.
         conflicts: The number of conflicts so far.
         size: The number of literals, plus the total length of the clauses.
     """
@@ -53,7 +53,7 @@ class CdclSolver:
         """Find the consequences of what holds; return a clause that they violate, or else ``[]``.
 
         Args:
-            assert_literal: Is told each literal that comes to hold. It returns ``[]``, or else
+            assert_literal: Called with each literal that comes to hold. It returns ``[]``, or else
                 literals that hold and cannot all be true, the given one among them.
         """
         while self._propagated < len(self._trail):
@@ -66,9 +66,9 @@ class CdclSolver:
         return []
 
     def learn(self, conflict: Clause) -> bool:
-        """Learn from a violated clause, and take back guesses until the lesson implies a literal.
+        """Learn from a violated clause, and backjump until the learned clause implies a literal.
 
-        Return False if the conflict rests on no guess, so that there is no solution.
+        Return False if the conflict rests on no decision, so that there is no solution.
         """
         self.conflicts += 1
         if not self._level_starts:

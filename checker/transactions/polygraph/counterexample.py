@@ -29,14 +29,14 @@ from hearsay.histories.txn_columns import TxnColumns
 _EXPECTED_CHECKS: Final = 100
 """Shrinking a history to a small counterexample checks roughly this many subsets of it.
 
-This is not a limit. It only estimates the work, to decide whether JIT functions would save more
-time than they take to load.
+This is not a limit. It only estimates the work, to decide whether compiled code would save more
+time than it takes to load.
 """
 
 _READABLE_TXNS_MAX: Final = 6
 """A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
 _PROOF_TXNS_MAX: Final = 200
-"""If the time sufficed only to shrink the evidence to more transactions, no proof is worded."""
+"""If the time sufficed only to shrink the evidence to more transactions, no proof is written."""
 _PRIME: Final = 1009
 _SHUFFLE_FACTORS: Final = (541, 547, 557, 563)
 """Multipliers that shuffle the transactions when the search for a counterexample is retried.
@@ -98,6 +98,7 @@ def explain_no_order(
         )
         return answer is Solution.NO_ORDER
 
+    # Load the compiled code now if all checks together justify it; each alone is too small.
     jit_functions(_EXPECTED_CHECKS * estimate_steps(inferred.columns))
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
@@ -215,7 +216,7 @@ def _minimal_subset(
 ) -> tuple[int, ...]:
     """Return a failing subset of the candidates that stops failing if any one member is removed.
 
-    ``candidates`` holds the candidates. Every superset of a failing set must fail too. Each round
+    Every superset of a failing set must fail too. Each round
     finds one member: it bisects for the shortest prefix of ``candidates`` that fails together with
     the members so far, and takes that prefix's last element. The next round searches the rest of
     the prefix in reverse, because members usually lie close together. At the ``deadline``, all

@@ -371,7 +371,7 @@ class ProofBuilder:
         return f"{path_text}. Yet {_name(refutation.reader)} {self._describe_miss(first, second)}"
 
     def _describe_path(self, second: _Write, refutation: _Refutation) -> str:
-        """Join the phrases of the dependency path ``refutation.way`` into one clause of a proof.
+        """Join the phrases of the dependency path ``refutation.path`` into one clause of a proof.
 
         Example: ``T3 read y from T2 and T4 read z from T3, so T4 must see T2's writes``. Here T2 is
         ``second.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is left

@@ -1,7 +1,7 @@
-"""Keep a tentative order of transactions that respects all known and all guessed edges.
+"""Keep a tentative order of transactions that respects all known and all assumed edges.
 
 A new edge that points backwards moves only nodes between its two ends (Marchetti-Spaccamela et
-al. 1996). Taking an edge back moves nothing, so the order remembers what earlier guesses
+al. 1996). Taking an edge back moves nothing, so the order remembers what earlier decisions
 achieved.
 """
 
@@ -26,10 +26,10 @@ class IncrementalOrder:
     Args:
         polygraph: The transactions and the known edges.
         topo_order: Any topological order of its nodes.
-        jit: The namespace of JIT function functions that ``engine`` returns.
+        jit: The JIT functions, as returned by ``jit_functions``.
 
     Attributes:
-        position: The place of each node in the order.
+        position: The position of each node in the order.
     """
 
     def __init__(self, polygraph: Polygraph, topo_order: Int64s, jit: Any) -> None:
@@ -140,7 +140,7 @@ class IncrementalOrder:
         return visited
 
     def _labels(self, source: int, goal: int) -> list[int]:
-        """Return the labels of the guessed edges on the path that was just explored."""
+        """Return the labels of the assumed edges on the path that was just explored."""
         labels = []
         while goal != source:
             labels.append(self._label.item(goal))

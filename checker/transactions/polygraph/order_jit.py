@@ -1,8 +1,8 @@
 """JIT functions that keep the nodes of a graph in topological order, and replay transactions in it.
 
-``node_at[i]`` is the node at place i of the order, and ``place`` is the inverse. A *side* is a
-direction in which edges are followed, ``FORWARD`` or ``BACKWARD``. Arrays are otherwise named as in
-``problem.Polygraph`` and ``problem.Accesses``. The conventions of
+``node_at[i]`` is the node at position i of the order, and ``position`` is the inverse. A *side* is
+a direction in which edges are followed, ``FORWARD`` or ``BACKWARD``. Arrays are otherwise named as
+in ``problem.Polygraph`` and ``problem.Accesses``. The conventions of
 ``checker.transactions.common_jit`` apply.
 """
 
@@ -18,10 +18,10 @@ BACKWARD: Final = 1
 END: Final = 0
 NEXT: Final = 2
 LABEL: Final = 4
-"""The columns of the table of guessed edges.
+"""The columns of the table of assumed edges.
 
 An edge leaves the node in column ``END + side``. Column ``NEXT + side`` has the next older edge
-that leaves the same node, or -1. ``LABEL`` says which guess the edge belongs to.
+that leaves the same node, or -1. ``LABEL`` says which decision the edge belongs to.
 """
 
 
@@ -53,13 +53,13 @@ def explore(
 ) -> int:
     """Visit what ``source`` reaches among the nodes between it and ``goal``; return how many.
 
-    The search ends early at ``goal``. The path to it then has as few guessed edges as possible,
+    The search ends early at ``goal``. The path to it then has as few assumed edges as possible,
     which makes for short clauses.
 
     Args:
         start, known: The known edges lead from u to ``known[side, start[side, u] : start[side,
             u + 1]]``.
-        newest, assumed: The newest guessed edge at u is the row ``assumed[newest[direction, u]]``.
+        newest, assumed: The newest assumed edge at u is the row ``assumed[newest[direction, u]]``.
         seen: ``seen[direction, v]`` is set to ``stamp`` for each visited node v.
         queue: Scratch space, one number per node.
         parent, label: Receive the node from which v was reached, and the label of that edge or -1.
@@ -101,7 +101,7 @@ def shift(
     position: Array,
     queue: Array,
 ) -> None:
-    """Move the nodes that ``explore`` saw, from the places ``first`` to ``last``, past the rest."""
+    """Move the nodes that ``explore`` saw, at positions ``first`` to ``last``, past the rest."""
     step = 1 if direction == FORWARD else -1
     moved, free = 0, first
     for at in range(first, last + step, step):
@@ -135,17 +135,17 @@ def replay(
     current: Array,
     log: Array,
 ) -> tuple[int, int, int, int]:
-    """Execute the nodes from place ``first`` on, until two writes of a key clash.
+    """Execute the nodes from position ``first`` on, until two writes of a key clash.
 
     Writes a and b clash if b has replaced a before a is read, or if b's transaction began before
-    a's committed. Return the place and the length of the log at that point, and a and b, or -1 for
-    both if all nodes were executed. Writes that are ``has_position`` are ignored.
+    a's committed. Return the position and the length of the log at that point, and a and b, or -1
+    for both if all nodes were executed. Writes that are ``has_position`` are ignored.
 
     Args:
         log_size: The length of the log; what it has from ``first`` on is undone.
         txn_of: The transaction of each node, or -1.
         current: The write whose value each key holds, or -1.
-        log: A row for each executed write: its place, its key, and the write that it replaced.
+        log: A row for each executed write: its position, its key, and the write that it replaced.
     """
     while log_size > 0 and log[log_size - 1, 0] >= first:
         log_size -= 1

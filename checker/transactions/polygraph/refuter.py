@@ -34,7 +34,7 @@ _ORDER_SCOPE: Final[Mapping[str, int]] = {
 
 
 class TransactionRefuter:
-    """Proves, without backtracking, that transactions on registers cannot satisfy a ``OrderSpec``.
+    """Proves, without backtracking, that transactions on registers cannot satisfy an ``OrderSpec``.
 
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
     that may decide other pairs. ``explain.ProofBuilder`` puts the same reasoning into words.
@@ -48,7 +48,7 @@ class TransactionRefuter:
         self._order_kind = spec.kind
         self._accesses = accesses = accesses_of(inferred, lists=False)
         self._is_ok = np.append(columns.outcome == OK, True)
-        # _read[u, v] is 1 if v read from u; _known[u, v] is 1 if v must see the writes of u.
+        # _read[u, v] is 1 if v read from u; _visible[u, v] is 1 if v must see the writes of u.
         self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
         source = np.repeat(accesses.writer, np.diff(accesses.reader_offset))
         self._read[source, accesses.reader] = 1

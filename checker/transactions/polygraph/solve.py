@@ -1,9 +1,9 @@
 """Search for an order of transactions that explains all reads, learning from each conflict.
 
 The search keeps a tentative order (``IncrementalOrder``), and replays it until two writes of a key
-clash. It guesses which of them came first, and moves transactions to suit. If a guess closes a
-cycle, it learns that the guesses on this cycle exclude each other (``CdclSolver``). So only those
-pairs of writes are ever guessed that the tentative order gets wrong.
+clash. It decides which of them came first, and moves transactions to suit. If a decision closes a
+cycle, it learns that the decisions on this cycle exclude each other (``CdclSolver``). So only those
+pairs of writes are ever decided that the tentative order gets wrong.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ class _WriteOrderTheory:
         self._edges: list[list[tuple[int, int]]] = []
 
     def preferred_literal(self, one: int, other: int) -> int:
-        """Return the literal for that order of two writes which is closer to the timeline."""
+        """Return the literal for the order of two writes that is closer to the tentative one."""
         if (one, other) not in self._literals:
             literal = self._solver.new_literal()
             self._literals[one, other], self._literals[other, one] = literal, literal ^ 1
@@ -151,7 +151,7 @@ class _WriteOrderTheory:
         )
 
     def assert_literal(self, literal: int) -> list[int]:
-        """Add a literal's edges to the timeline; return the literals on a cycle, or else ``[]``."""
+        """Add a literal's edges to the order; return the literals on a cycle, or else ``[]``."""
         for src, dst in self._edges[literal]:
             if cycle := self._order.add_edge(src, dst, literal):
                 return cycle

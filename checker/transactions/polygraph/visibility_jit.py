@@ -11,9 +11,9 @@ its transactions are known.
 Example: one client ran transactions 0 and 1 (chain 0). Another ran transaction 2 (chain 1), which
 read from transaction 0.
 
-    chain    0 0 1
-    place    1 2 1                  the position of each transaction in its chain
-    clock    [0 0] [1 0] [1 0]      transaction 2 knows of one transaction of chain 0
+    chain     0 0 1
+    position  1 2 1                  the position of each transaction in its chain
+    clock     [0 0] [1 0] [1 0]      transaction 2 knows of one transaction of chain 0
 """
 
 from __future__ import annotations
@@ -198,7 +198,8 @@ def overwritten_by_bits(
     number of pairs; those that do not fit into ``src`` and ``dst`` are only counted.
 
     Args:
-        first, bit, reach: As in ``close``; ``reach[t]`` marks the causal successors of t.
+        first, bit, reach: As in ``fill_reachability``; ``reach[t]`` marks the causal successors of
+            t.
         stamp: Scratch space, one number per written version; must be filled with -1.
     """
     edges = 0

@@ -69,6 +69,9 @@ class ObjectCodec:
     (``decode_answer``). It passes every other answer on to this class, which names what it cannot
     use.
 
+    Subclasses call ``super`` with two arguments: ``dataclass(slots=True)`` recreates the class,
+    which breaks a bare ``super()``.
+
     Attributes:
         keyed: True if each entry's value is a ``[key value]`` pair (Jepsen's independent keys).
         nil_is_absent: True if a read of nil means that the key was absent.
@@ -108,7 +111,7 @@ class ObjectCodec:
             yield from unused_argument(argument, invocation)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
-        """Return the call that the invocation ``invocation`` stands for.  Raises Unreadable."""
+        """Return the call that ``invocation`` stands for.  Raises CodecError."""
         raise NotImplementedError
 
     def decode_answer(
@@ -287,7 +290,7 @@ def to_elements(value: Data) -> Value:
 
 
 def to_ordered_elements(value: Data, entry: HistoryEntry) -> Value:
-    """Return what a read of a list saw; nil is the empty list.  Raises Unreadable for a set."""
+    """Return what a read of a list saw; nil is the empty list.  Raises CodecError for a set."""
     if isinstance(value, EdnSet) and len(value) > 1:
         raise CodecError("a read of a list returns a set, which has no order", entry)
     return () if value is None else to_elements(value)
@@ -307,7 +310,7 @@ def normalize_number(value: Data) -> Data:
 
 
 def require_int(value: Data, entry: HistoryEntry) -> int:
-    """Return ``value``, which must be a whole number.  Raises Unreadable."""
+    """Return ``value``, which must be a whole number.  Raises CodecError."""
     if is_integer(whole := normalize_number(value)):
         return whole
     raise CodecError(f"{to_text(value) or 'nil'!r} is not a whole number", entry)

@@ -148,6 +148,7 @@ class QueueCodec(ObjectCodec):
                         first_info_drain.setdefault(key, number)
                     case _:
                         pass
+        # Unary plus drops negative counts: elements that came out more often than they went in.
         never_dequeued = {
             at: (+queued.get(key, Counter())).total() for key, at in first_info_drain.items()
         }

@@ -161,7 +161,7 @@ class TxnCodec:
             case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
                 return Write(name(key), to_scalar(value))
             case ["delete", key] | ["delete", key, None] if self == MIXED_TXNS:
-                # Only a model can take this: to the checker of transactions, nil is the beginning.
+                # Only a model can take this: to the transaction checker, nil is the initial state.
                 return Write(name(key), None)
             case _:
                 known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))

@@ -1,4 +1,9 @@
-"""Infer which value a write wrote, where a history's invocation and completion disagree."""
+"""Infer which value a write wrote, where a history's invocation and completion disagree.
+
+The completion of ``write 40`` may be a receipt that no read returns, such as the revision 101. It
+may be what reads return, such as ``[101 40]``. Or it is 101, and reads return ``[101 40]``. Each
+of these is an *interpretation* of the whole file, and the file is invalid only if it is so in all.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +15,6 @@ from hearsay.histories.formats.codecs.base import (
     to_edn,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
-
-# Work out which values the writes to registers have stored, if their completions leave doubt.
-#
-# The completion of ``write 40`` may be a receipt that no read returns, such as the revision 101. It
-# may be what reads return, such as ``[101 40]``. Or it is 101, and reads return ``[101 40]``. Each
-# of these is an *interpretation* of the whole file, and the file is invalid only if it is so in
-# all.
 
 
 class WriteAttempt(NamedTuple):
@@ -152,7 +150,7 @@ def _contains(whole: Data, part: Data) -> bool:
 
 
 def _parts(value: Data) -> dict[Data, Data]:
-    """Return the parts of a list or a map by their places; a single value has none."""
+    """Return the parts of a list or a map by index or key; a single value has none."""
     if isinstance(value, list):
         return dict(enumerate(value))
     return dict(value) if isinstance(value, dict) else {}

@@ -7,7 +7,7 @@ Wing & Gong (1993) decide linearizability depth first: they pick an operation th
 step the model, go on, and go back where an answer does not fit.  Lowe (2017) remembers which
 *configurations* (what is linearized so far, and the state) were tried before.  Porcupine does the
 same.  ``depth_first.py`` is our version; its docstring has a picture and an example of its own.  It
-is fast where the first guesses are good, and slow where many configurations must be ruled out.
+is fast where the first choices are good, and slow where many configurations must be ruled out.
 
 That search alternates with a second one until either is done.  The second works breadth first, and
 the rest of this page explains it.  It is another algorithm of Lowe's, just-in-time linearization.
@@ -33,7 +33,7 @@ words of bits, a row is:
 
     word   0         1 ... W        W+1 ... 2W     2W+1 ...
          +---------+--------------+--------------+-----------------------------------------+
-         | state   | done         | owed         | used                                    |
+         | state   | done         | pending      | used                                    |
          +---------+--------------+--------------+-----------------------------------------+
            a number  bit s: the     bit s: the     16 bits for each lane, 4 lanes in a word:
            for the   mutator in     observer in    | lane 3 | lane 2 | lane 1 | lane 0 |
@@ -55,7 +55,7 @@ A register holds nil.  The operations a, b and c take the slots 0, 1 and 2:
 
 These rows are kept after each event, with the bits of c, b and a from left to right:
 
-    event         state  done  owed   linearized so far
+    event         state  done  pend. linearized so far
     (start)       nil    000   000
     a is invoked  nil    000   000
     b is invoked  nil    000   000
@@ -67,7 +67,7 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 
 * a and b are invoked.  Mutators are not linearized before they must be, so the row stays.
 * c is invoked.  An observer is linearized as soon as the state fits its answer.  The state is nil
-  and not 1, so c gets its bit in ``owed``.
+  and not 1, so c gets its bit in ``pending``.
 * b returns, so every row must have linearized it now.  There are two ways.  One row linearizes only
   b, so c still waits for the state 1.  The other linearizes b and then a, and now c fits too.  The
   bit of b is cleared in both rows, as its slot is free again.  The bit of a stays, as a is still
@@ -90,7 +90,7 @@ A search goes through them in this order:
 
 * ``search.py`` is the entry: operations and a model go in, an answer comes out.
 * ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
-  It also has the transitions of texts and sets; ``steps.py`` gets those of other
+  ``precomputed.py`` has the transitions of texts and sets; ``steps.py`` gets those of other
   models on demand.
 * ``problem.py`` lists all arrays that the JIT functions share.
 * ``engine.py`` decides how many configurations to keep, and gives the JIT function more memory or

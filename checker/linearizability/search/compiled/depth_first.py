@@ -2,11 +2,11 @@
 
 This is the algorithm of Wing & Gong (1993) with the memoization of Lowe (2017): linearize any
 operation that may come next, go on from there, and go back where nothing can follow.  It is the
-faster search if its early guesses are good; ``engine.py`` alternates the two.
+faster search if its early choices are good; ``engine.py`` alternates the two.
 
 An operation may come next if it was invoked before the first return of an operation that is not
 linearized yet.  That return is the *deadline*.  A read-only operation is linearized as soon as the
-state fits its answer, since that cannot do harm; so only the order of the others is guessed.
+state fits its answer, since that cannot do harm; so only the order of the others is searched.
 
 A row
 -----
@@ -36,7 +36,7 @@ A register holds nil.  There are three answered operations.  Below, "--2" means 
     2  read -> 1              |-------------|           time -->
 
     row                      deadline
-    nil, first 0, done ---   return of 0   The read does not fit yet.  Guess that 0 comes next:
+    nil, first 0, done ---   return of 0   The read does not fit yet.  Try 0 next:
     1,   first 1, done --2   return of 1   The read fits already.  Now 1 must follow:
     2,   first 3                           All are linearized, in the order 0, 2, 1.
 
@@ -247,7 +247,7 @@ def _find_bucket(memory: DfsMemory, row: Int64s) -> int:
 
 @noalloc_jit
 def _rehash(memory: DfsMemory) -> None:
-    """Enter all configurations of ``memory.pool`` into the empty hash table ``memory.places``."""
+    """Enter all configurations of ``memory.pool`` into the empty hash table ``memory.buckets``."""
     for i in range(memory.scalars[POOL_SIZE]):
         memory.buckets[_find_bucket(memory, memory.pool[i])] = i + 1
 

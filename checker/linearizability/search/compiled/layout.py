@@ -44,7 +44,7 @@ class KnownSteps:
     """A model's precomputed state transitions, as a table from keys to next states.
 
     Ops with the same call and answer are of one *kind*. The key of a state and a kind is ``state *
-    number_of_kinds + kind``. ``values[i]`` is the next state for ``keys[i]``, and ``otherwise`` is
+    number_of_kinds + kind``. ``values[i]`` is the next state for ``keys[i]``, and ``default`` is
     the next state for all keys that are not listed.
     """
 
@@ -121,12 +121,12 @@ class Layout:
 def cut_excerpt(
     operations: Operations, last: int, size: int, size_after: int
 ) -> tuple[Int64s, Operations]:
-    """Cut a *stretch*, a short excerpt, out of the history; return its op indices and its ops.
+    """Cut a short excerpt out of the history; return its op indices and its ops.
 
     It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
     to include before that completion, and ``size_after`` the number of completions after it. An op
-    in flight at the start is allowed to take effect before the stretch; one in flight at the end
-    counts as indeterminate. If the stretch has no linearization from any initial value, the whole
+    in flight at the start is allowed to take effect before the excerpt; one in flight at the end
+    counts as indeterminate. If the excerpt has no linearization from any initial value, the whole
     history has none.
     """
     middle = operations.completed[last]
@@ -144,7 +144,7 @@ def cut_excerpt(
     indeterminate = (open_at_start & ~early) | (inside & ~is_answered & is_mutator)
     rows = np.flatnonzero(is_answered | early | indeterminate)
     part = operations.select(rows)
-    # An op that crosses either end of the stretch gets its own process, to free it from process
+    # An op that crosses either end of the excerpt gets its own process, to free it from process
     # order.
     fresh = np.iinfo(np.int64).max - np.arange(rows.size)
     return rows, replace(
@@ -446,7 +446,7 @@ def _fill_slots(
     lane_of: Int32s,
     sizes: Int32s,
 ) -> int:
-    """List the events, and give each op its place in a configuration; return the event count.
+    """List the events, and give each op its position in a configuration; return the event count.
 
     An answered op gets a free bit (a *slot*). Indeterminate ops with equal calls share a counter (a
     *lane*). The last five arguments receive the results. ``events`` lists the ops in the order of
@@ -522,8 +522,8 @@ def _fill_look_ahead(
 
     For a read of 5, ``prior_writes`` receives the number of writes of 5 invoked before the read
     ended. ``min_prior_writes`` receives the suffix minima: if the reads of 5 have the counts 2, 1,
-    3, it gets 1, 1,
-    3. That tells the search whether some future read of 5 depends on the writes invoked so far.
+    3, it gets 1, 1, 3. That tells the search whether some future read of 5 depends on the writes
+    invoked so far.
     """
     installed = np.zeros(reader_offset.size, dtype=np.int32)
     for i in range(event_type.size):

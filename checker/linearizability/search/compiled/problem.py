@@ -181,7 +181,7 @@ class Memory(NamedTuple):
 
 
 class DfsProblem(NamedTuple):
-    """The history as read-only arrays for the depth-first search, which guesses a linearization.
+    """The history as read-only arrays for the depth-first search.
 
     Per answered op, in the order of invocation:
         invoke_event, return_event: The positions of its invocation and completion in the time order
@@ -255,7 +255,7 @@ MISSES: Final = 10  # Steps that the JIT function lacked.
 TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN_STEPS: Final = 13  # Steps of the model in the table.
-DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or ASK.
+DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or LOOKUP.
 DEPTH: Final = 15  # Rows on the path of the depth-first search.
 DEADLINE: Final = 16  # The latest deadline that the depth-first search has reached.
 SCALAR_COUNT: Final = 17

@@ -186,7 +186,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     the pool, -1 if ``row`` is itself redundant, or ``NO_ROOM`` if the pool is full.
 
     Args:
-        flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PASSED``.
+        flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PENDING``.
         words: The number of 64-bit words in each bitmask of a configuration.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag

@@ -1,4 +1,4 @@
-"""What the compiled searches share: the table of a model's *steps*, and their counterexample."""
+"""The table of a model's state transitions (*steps*), which both compiled searches use."""
 
 from __future__ import annotations
 
