@@ -173,9 +173,9 @@ def _check_regression(
             # An earlier answer that stems from no commit meant "none yet".
             if later and all(_is_before(old, new) for old in lower for new in later):
                 kind, verb = _LOST if is_commit else _WENT_BACK
-                listed = "nothing" if answer.offset < 0 else answer.offset
+                shown = "nothing" if answer.offset < 0 else answer.offset
                 text = (
-                    f"{_describe_listing(log, answer.op, listed)}"
+                    f"{_describe_listing(log, answer.op, shown)}"
                     f", although it had {verb} {higher.offset}, and no lower commit can have "
                     "replaced that"
                 )
