@@ -64,7 +64,7 @@ class FakeSystem:
 
     async def heal_clock(self, node: NodeId) -> None: ...
 
-    repair_disk = let_live = heal_clock
+    repair_disk = cancel_crash = heal_clock
 
     async def kill(self, *nodes: NodeId) -> None:
         for node in nodes:

@@ -82,8 +82,8 @@ def test_checks_and_simulations_need_nothing_of_linux(command: str, tmp_path: Pa
 
 def test_a_worker_on_macos_dies_with_its_parent(tmp_path: Path) -> None:
     program = (
-        "import os, signal; from hearsay.runs.pool import spread;"
-        "list(spread(lambda _: (print(os.getpid(), flush=True), signal.pause()), [1], 2))"
+        "import os, signal; from hearsay.runs.pool import imap_unordered as imap;"
+        "list(imap(lambda _: (print(os.getpid(), flush=True), signal.pause()), [1], 2))"
     )
     with subprocess.Popen(
         [sys.executable, "-c", program], env=pretending(MACOS, tmp_path), stdout=subprocess.PIPE

@@ -11,7 +11,7 @@ from tests.processes import ROOT, python
 from tests.tidy.source_tree import imports, nodes
 
 PUBLIC = """
-check run Judgement RunResult System Node Client fault Step in_steps STEP_WORKLOADS find_program
+check run Result RunResult System Node Client fault Step in_steps STEP_WORKLOADS find_program
 Model Inconsistent Choice Workload Shape option Anomaly Metric
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment

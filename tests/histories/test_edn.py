@@ -152,7 +152,7 @@ def test_a_file_is_read_piece_by_piece_with_the_same_places(
 def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.histories.formats.text_file.VALUE_CHARS_MAX", 1000)
+    monkeypatch.setattr("hearsay.histories.formats.record_file.VALUE_CHARS_MAX", 1000)
     monkeypatch.setattr(text_file, "BLOCK_BYTES", 100)
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)

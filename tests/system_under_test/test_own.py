@@ -180,7 +180,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (("--system", "missing.py"), "--system: counterexample.py: FileNotFoundError"),
+        (("--system", "missing.py"), "--system: missing.py: FileNotFoundError"),
         (("--system", "broken.py"), "--system: broken.py: NameError"),
         (("--system", "ends.py"), "--system: ends.py: SystemExit"),
         (("--system", "system.py:client"), "--system: system.py has no 'client'"),

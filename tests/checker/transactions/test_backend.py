@@ -47,7 +47,7 @@ def test_a_small_history_is_judged_without_loading_the_compiler() -> None:
     program = (
         "import sys\n"
         "from hearsay.checker.transactions.check import check\n"
-        "from hearsay.histories.notation import parse_history\n"
+        "from hearsay.histories.notation_parser import parse_history\n"
         "check(parse_history('0: append x 1 [0, 1]\\n1: read x -> [1] [2, 3]'))\n"
         "assert not {'numba', 'scipy', 'networkx'} & set(sys.modules)\n"
     )

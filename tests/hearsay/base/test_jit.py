@@ -81,7 +81,7 @@ def test_a_jit_function_is_not_stored_while_another_process_compiles_it(
 def test_suspended_time_does_not_count_towards_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     now = [10**15]
     monkeypatch.setattr(time, "monotonic_ns", lambda: now[0])
-    monkeypatch.setattr("hearsay.base.wall_clock._STOPWATCH.lost", 0)
+    monkeypatch.setattr("hearsay.base.wall_clock._STOPWATCH.suspended_ns", 0)
     is_over = deadline_after(2)
     with deadlines_suspended():
         with deadlines_suspended():

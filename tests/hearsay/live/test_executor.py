@@ -65,15 +65,15 @@ class Client(OperationClient):
 class Unkillable(FakeSystem):
     def __init__(self) -> None:
         super().__init__(count=1, leader="n0")
-        self.hurry = asyncio.Event()
+        self.skip_start_wait = asyncio.Event()
 
     async def kill(self, *nodes: NodeId) -> None:
         raise ProcessFailed(f"{nodes[0]} is not running")
 
-    def dead_for_good(self) -> list[NodeId]:
+    def crashed(self) -> list[NodeId]:
         return []
 
-    def acknowledged(self, node: NodeId, sent_ns: int) -> None:
+    def record_ack(self, node: NodeId, sent_ns: int) -> None:
         pass
 
 

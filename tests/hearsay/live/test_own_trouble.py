@@ -95,7 +95,7 @@ def tracebacks_stay_here(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     ("owner", "name"),
     [
         (Connection, "open"),
-        (AlarmScanner, "look"),
+        (AlarmScanner, "new_alarms"),
         (client, "_to_outcome"),
         (Stagger, "next"),
     ],

@@ -29,8 +29,8 @@ HOUR = 3_600 * SECOND
 SLOW = Drifting(-500_000)
 LAUNCHER = """
 import os, sys
-from hearsay.system_under_test.processes.seccomp import submit
-submit(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
+from hearsay.system_under_test.processes.seccomp import install_filter
+install_filter(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
 os.execvp(sys.argv[3], sys.argv[3:])
 """
 PYTHON = """

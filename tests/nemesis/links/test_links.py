@@ -28,7 +28,7 @@ AB = Link("a", "b")
 
 
 async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:
-    nodes = SimpleNamespace(guarded=SimpleNamespace(system=Base()), processes=dict, all=())
+    nodes = SimpleNamespace(guarded=SimpleNamespace(system=Base()), root_pids=dict, all=())
     system = Links(cluster.layer, cast("Nodes", nodes))
     await cluster.connect(CLIENTS, "b")
     with pytest.raises(

@@ -25,7 +25,7 @@ from tests.supervised import supervised
 pytestmark = pytest.mark.live
 
 OPEN = "file = os.open('data', os.O_RDWR | os.O_CREAT); os.ftruncate(file, 4096)"
-OLD_KERNEL = "hand_over._WAIT_KILLABLE_RECV = 1 << 20"
+OLD_KERNEL = "seccomp._WAIT_KILLABLE_RECV = 1 << 20"
 """Makes this kernel reject the flag, as those before 5.19 do."""
 
 
@@ -73,7 +73,7 @@ def test_a_call_names_its_files(tmp_path: Path) -> None:
     "view",
     [
         "os.chroot('.'); os.symlink('/real', 'data')",
-        "os.mkdir('data'); linux.mount('real', 'data', flags=linux.BIND)",
+        "os.mkdir('data'); linux.mount('real', 'data', flags=linux.MS_BIND)",
     ],
     ids=["another root", "another mount"],
 )
@@ -119,7 +119,7 @@ def test_a_signal_in_the_queue_is_a_side_effect_unless_the_call_is_restarted(
         released.set()
         outcome = program.do("if failed: raise OSError(ctypes.get_errno(), '')")
         assert outcome == ("ok" if restarts else "EINTR")
-        program.do("hand_over.send_final_call()")
+        program.do("seccomp.send_final_call()")
         assert ("may have failed with EINTR" in program.supervisor.side_effect) != restarts
 
 
@@ -206,7 +206,7 @@ def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
 
 def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_path: Path) -> None:
     with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
-        ask = "from hearsay.nemesis.supervisor import supervisor; why = supervisor.obstacle()"
+        ask = "from hearsay.nemesis.supervisor import probe; why = probe.unsupported_reason()"
         assert program.do(f"import site; site.main(); {ask}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
     assert probe.unsupported_reason() is None

@@ -117,13 +117,13 @@ def test_caller_can_close_its_connections_and_give_up_meanwhile() -> None:
 
 CALLER = """
 import subprocess
-from hearsay.system_under_test.hosts.isolation import isolated
+from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 
 def work(tell):
     with subprocess.Popen(["sleep", "600"], start_new_session=True):
         tell("started")
 
-isolated(work, lambda news: print(news, flush=True))
+call_in_namespaces(work, lambda event: print(event, flush=True))
 """
 
 
@@ -142,10 +142,10 @@ def test_nothing_outlives_a_killed_caller() -> None:
 
 WITH_GRPC = """
 import grpc, pytest
-from hearsay.system_under_test.hosts.isolation import ThreadsInChild, isolated
+from hearsay.system_under_test.hosts.isolation import ThreadsInChild, call_in_namespaces
 
 with grpc.insecure_channel("127.0.0.1:1"), pytest.raises(ThreadsInChild, match="close it"):
-    isolated(print)
+    call_in_namespaces(print)
 """
 
 

@@ -511,7 +511,7 @@ async def main():
     await asyncio.to_thread(gc.collect)
     await loop.close()
 
-user_code.ENDING_MAX_S = 0.1
+user_code.SHUTDOWN_TIMEOUT_S = 0.1
 asyncio.run(main())
 gc.collect()
 print("ended")

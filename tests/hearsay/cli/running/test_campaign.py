@@ -279,19 +279,19 @@ def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> Non
 def test_progress_is_a_line_a_minute_even_if_no_run_ends(
     limit: int | None, lines: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    coordinator = Mock(seconds=0, tasks=(), findings=CampaignResults())
+    coordinator = Mock(elapsed_s=0, tasks=(), findings=CampaignResults())
     coordinator.spec.budget.seconds = limit
     screen = CampaignProgress(Terminal())
     screen.attach(coordinator, "small/1", None)
     screen.on_phase("running", 9)
     screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
-    for coordinator.seconds in (1, 59, 61, 62, 119, 120):
+    for coordinator.elapsed_s in (1, 59, 61, 62, 119, 120):
         screen.refresh()
     assert capsys.readouterr().out.splitlines()[1:] == lines
 
 
 def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
-    coordinator = Mock(seconds=90, tasks=(), findings=CampaignResults())
+    coordinator = Mock(elapsed_s=90, tasks=(), findings=CampaignResults())
     coordinator.spec.budget.seconds = 180
     console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
     with CampaignProgress(console) as screen:

@@ -27,8 +27,8 @@ from tests.supervised import require_supervisor
 _LAUNCHER = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.seccomp import submit
-submit(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
+from hearsay.system_under_test.processes.seccomp import install_filter
+install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 os.execvp(sys.argv[4], sys.argv[4:])
 """
 

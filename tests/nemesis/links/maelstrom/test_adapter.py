@@ -45,7 +45,7 @@ class Played:
     def reject(self, offence: str) -> None:
         self.offence.set_result(offence)
 
-    def note(self, text: str) -> None:
+    def append_to_log(self, text: str) -> None:
         self.notes.append(text)
 
     def say(self, dest: str, src: str = "n0", **body: object) -> None:

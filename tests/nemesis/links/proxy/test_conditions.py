@@ -274,7 +274,7 @@ DIES = """
 import asyncio, random, sys
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.nemesis.links.conditions import Cut
-from hearsay.nemesis.conditions import CLIENTS, Evidence, Link
+from hearsay.nemesis.conditions import CLIENTS, Link
 
 async def main():
     layer = ProxyLayer(["n"], random.Random(0))

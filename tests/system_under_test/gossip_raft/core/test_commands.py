@@ -164,7 +164,7 @@ def test_every_command_is_rendered_on_one_line(command: Command) -> None:
 
 
 _SCRIPT = """
-from hearsay.system_under_test.gossip_raft.core.log.log import log_digest, results_digest
+from hearsay.system_under_test.gossip_raft.core.log.digest import log_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.types import *
 from tests.system_under_test.gossip_raft.core.test_commands import applied, entries, state_of
 script = [AddToSet("s", e) for e in ("x", "y", 1, None, "x")]

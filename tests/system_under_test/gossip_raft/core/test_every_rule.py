@@ -161,7 +161,7 @@ WRONG: dict[str, tuple[Rule, ...]] = {
     "awaited": (the_index,),
     "answer_on_step_down": (refused,),
     "leader_hint": (nothing_there,),
-    "forwarded": (another,),
+    "request_to_forward": (another,),
     "entry_to_apply": (nothing_done,),
     "txn_read_value": (nothing_there,),
     "writes_kept_on_abort": (all_kept,),
