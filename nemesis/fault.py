@@ -16,8 +16,9 @@ from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.damage import AnyDamageFault
 from hearsay.nemesis.faults.disk import AnyDiskFault
 from hearsay.nemesis.faults.membership import MembershipFault
-from hearsay.nemesis.faults.network import CUT, NetworkFault, Partition, degraded_name
+from hearsay.nemesis.faults.network import NetworkFault, Partition, degraded_name
 from hearsay.nemesis.faults.process import ProcessFault
+from hearsay.nemesis.links.conditions import CUT
 
 
 class HealAll(Struct, frozen=True, tag_field="kind", tag="heal-all"):

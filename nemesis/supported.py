@@ -18,7 +18,6 @@ from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.base import LinkFault
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import (
-    CUT,
     FlappingPartition,
     LinkConditionFault,
     Partition,
@@ -26,7 +25,7 @@ from hearsay.nemesis.faults.network import (
 )
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultForm, FaultKind, FaultSeries, fixed_forms
-from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault
+from hearsay.nemesis.links.conditions import CUT, Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.supervisor import probe

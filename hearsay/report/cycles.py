@@ -134,8 +134,8 @@ def _arrow(
     one, other = boxes[index], boxes[following]
     rows = (tops[index] + one.out_line * _LINE_PX, tops[following] + other.in_line * _LINE_PX)
     # An arrow that ends at a line keeps clear of one that begins there.
-    begin = rows[0] + _LINE_PX // 2 + 5 * (one.out_line == one.in_line)
-    end = rows[1] + _LINE_PX // 2 - 5 * (other.out_line == other.in_line)
+    begin = rows[0] + _LINE_PX // 2 + (5 if one.out_line == one.in_line else 0)
+    end = rows[1] + _LINE_PX // 2 - (5 if other.out_line == other.in_line else 0)
     if following:  # Neighbouring arrows take turns on two lanes, since they may overlap.
         x = _LEFT_PX + width
         outward = 1

@@ -78,5 +78,5 @@ def _tokens(line: str, width: int) -> Iterator[tuple[int, int, int, str]]:
         first, *options = _OPTIONS.finditer(line, *unit.span())
         yield *first.span(), size, ""  # It begins a row of its own.
         for option in options:
-            reserve = len(_CONTINUATION) * (option.end() < unit.end())
+            reserve = len(_CONTINUATION) if option.end() < unit.end() else 0
             yield *option.span(), cell_len(option[0]) + reserve, _CONTINUATION

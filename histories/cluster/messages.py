@@ -106,9 +106,9 @@ class MessageWriter:
         self._between_servers += not (is_client(source) or is_client(target))
         if self._bytes_left <= 0:
             return
-        text = body[:BODY_BYTES_MAX].decode(errors="replace") + _ELLIPSIS * (
-            len(body) > BODY_BYTES_MAX
-        )
+        text = body[:BODY_BYTES_MAX].decode(errors="replace")
+        if len(body) > BODY_BYTES_MAX:
+            text += _ELLIPSIS
         message = RecordedMessage(sent_ns, arrived_ns, source, target, kind[:BODY_BYTES_MAX], text)
         try:
             self._bytes_left -= self._file.write(msgspec.json.encode(message) + b"\n")

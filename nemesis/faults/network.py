@@ -21,12 +21,12 @@ from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import ClusterView, LinkFault
 from hearsay.nemesis.links.conditions import (
+    CUT,
     DELAY_MAX_NS,
     UNAVAILABLE,
     Condition,
     ConnectionCut,
     ConnectionLimit,
-    Cut,
     Distribution,
     Flapping,
     HalfOpen,
@@ -53,8 +53,6 @@ from hearsay.nemesis.target import (
     describe_target,
     minority_size,
 )
-
-CUT: Final = Cut()
 
 
 class LinkConditionFault(LinkFault, frozen=True):

@@ -37,6 +37,9 @@ class Cut(Struct, frozen=True, tag_field="condition", tag="cut"):
     """A link that silently drops everything (a blackhole): neither end gets an error."""
 
 
+CUT: Final = Cut()
+
+
 class Refusing(Struct, frozen=True, tag_field="condition", tag="refuse"):
     """A link that breaks its open connections and refuses new ones, with visible errors."""
 

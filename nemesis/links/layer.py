@@ -16,14 +16,13 @@ from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
+    CUT,
     Condition,
-    Cut,
     Flapping,
 )
 from hearsay.nemesis.links.evidence import describe_counts, evidence_of
 from hearsay.nemesis.links.link_state import LinkCounts, LinkState
 
-CUT: Final = Cut()
 UNIDENTIFIED: Final = "an unidentified caller"
 """The source of a connection that was closed before a proxy could find out who had opened it."""
 IN_FLIGHT_MAX_S: Final = 0.5

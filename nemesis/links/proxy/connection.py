@@ -1,6 +1,7 @@
 """A proxied connection: two sockets, and a pipe for each direction, controlled by a ``LinkState``.
 
-These laws hold for each direction:
+A partition cuts links, and the pipes of a cut link drop their bytes.  These laws hold for
+each direction:
 
 1. Order is kept, and what is delivered is a prefix of what was sent.
 2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the signal that the

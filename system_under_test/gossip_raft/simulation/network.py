@@ -62,8 +62,8 @@ class NetworkOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         latency_min_ns, latency_max_ns: The range from which every link samples its own base
-        latency. jitter: The largest random extra delay of a message, as a multiple of the base
-        latency;
+            latency.
+        jitter: The largest random extra delay of a message, as a multiple of the base latency;
             small delays are likelier.
         link_noise: The probabilities of loss, duplication and delay on all links between nodes.
         priorities: Settings that give links random priorities and delay the low ones, or ``None``.
