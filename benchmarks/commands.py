@@ -231,10 +231,10 @@ def execute(
     expected: ExitCode = ExitCode.VALID,
 ) -> Finished:
     """Run a command to its end; raise ``NotMeasured`` unless it exits with ``expected``."""
-    words = [str(word) for word in command]
+    args = [str(word) for word in command]
     began = now_ns()
     with subprocess.Popen(  # noqa: S603  The commands are this file's own.
-        words, cwd=cwd, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        args, cwd=cwd, env=environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     ) as process:
         assert process.stdout is not None
         output = process.stdout.read()
@@ -242,7 +242,7 @@ def execute(
         process.returncode = os.waitstatus_to_exitcode(status)
     if process.returncode != expected:
         sys.stderr.write(output)
-        raise NotMeasured(f"{' '.join(words)} ended with exit code {process.returncode}")
+        raise NotMeasured(f"{' '.join(args)} ended with exit code {process.returncode}")
     return Finished((now_ns() - began) / 1e9, usage.ru_maxrss / 2**20, output)
 
 

@@ -50,7 +50,7 @@ KEYS: Final = 500
 ROWS: Final = 10
 HARNESS_FILES: Final = frozenset({"trace.jsonl", "server.log", "ballast"})
 JOIN_MAX_S: Final = 60.0
-PATIENCE: Final = SessionTimeouts(operation=Nanos(60_000_000_000))
+TIMEOUT: Final = SessionTimeouts(operation=Nanos(60_000_000_000))
 
 
 class Cluster:
@@ -84,7 +84,7 @@ class Cluster:
     async def write(self, numbers: Iterator[int], name: str) -> None:
         """Write one entry for each of ``numbers``, as one client named ``name``."""
         connections = Connections(self.addresses, CLUSTER)
-        client = GrpcClient(ClientId(name), connections, NodeId("n0"), PATIENCE)
+        client = GrpcClient(ClientId(name), connections, NodeId("n0"), TIMEOUT)
         try:
             for number in numbers:
                 command = (

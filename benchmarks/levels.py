@@ -42,7 +42,7 @@ def correct(
     relax_gc()
     console, checked, valid = Console(), Counter[str](), 0
     for seed in range(first, first + seeds):
-        verdict = judge(*polled(plan_for_mutant(seed, None, guided=seed % 2 == 0)))
+        verdict = run_check(*polled(plan_for_mutant(seed, None, guided=seed % 2 == 0)))
         if isinstance(verdict, Valid) and verdict.scope is not None:
             valid += 1
             checked.update(verdict.scope.checked)
@@ -79,8 +79,8 @@ def levels_that_object(plan: Plan) -> set[str]:
     of_traces = trace_checks(run.events, run.traces, plan.simulation, Budget())
     by_level: dict[str, list[Verdict | None]] = {
         "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],
-        "status": [judge(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],
-        "log": [judge(run, polls)],
+        "status": [run_check(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],
+        "log": [run_check(run, polls)],
         "events": [verdicts["raft"]],
     }
     return {level for level in LEVELS if any(isinstance(v, Invalid) for v in by_level[level])}
@@ -96,7 +96,7 @@ def polled(plan: Plan) -> tuple[SimulationResult, list[NodePoll]]:
     return run, polling.polls
 
 
-def judge(run: SimulationResult, polls: list[NodePoll]) -> Verdict | None:
+def run_check(run: SimulationResult, polls: list[NodePoll]) -> Verdict | None:
     return check_invariants([partial(record_polls, polls, run.events)])
 
 

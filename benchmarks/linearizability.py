@@ -101,7 +101,7 @@ RACED: Final = tuple(
 )
 """The histories that ``--objects`` measures: each kind of object that Porcupine also models."""
 
-Judge: TypeAlias = Callable[[], object]
+Check: TypeAlias = Callable[[], object]
 """A function that runs the check to be timed; it returns a false value if the verdict is wrong."""
 
 _REPEATS: Final = 3
@@ -114,12 +114,12 @@ _SHORT_S: Final = 0.02
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """A check that is ready to be timed: calling ``judge`` runs it.
+    """A check that is ready to be timed: calling ``check`` runs it.
 
     ``history`` and ``model`` are the input for Porcupine; they are unset if it has no such model.
     """
 
-    judge: Judge
+    check: Check
     model: str = ""
     history: History | None = None
 
@@ -165,13 +165,13 @@ def _prepared(history: History, model: str, limit: float, wrong: type | None) ->
     any verdict.
     """
 
-    def judge() -> Verdict | None:
+    def check() -> Verdict | None:
         end = time.process_time() + limit
         budget = Budget(deadline=lambda: time.process_time() > end)
         verdict = checking.check(history, MODELS[model](None), budget=budget)
         return None if type(verdict) is wrong else verdict
 
-    return Prepared(judge, model, history)
+    return Prepared(check, model, history)
 
 
 def _near_linear(make: Callable[[int], Run], model: str) -> Prepare:
@@ -185,9 +185,9 @@ def _near_linear(make: Callable[[int], Run], model: str) -> Prepare:
 def _from_lengths(ops: int) -> Prepared:
     from hearsay.checker.linearizability.near_linear.lists import decide_from_positions  # noqa: PLC0415  numba
 
-    run, place = list_lengths(ops)
+    run, position = list_lengths(ops)
     columns = run.columns()
-    return Prepared(lambda: _all_linearizable(decide_from_positions(Rows.of(columns), place)))
+    return Prepared(lambda: _all_linearizable(decide_from_positions(Rows.of(columns), position)))
 
 
 def _all_linearizable(answers: Sequence[Answer[PatternCounterexample]]) -> bool:
@@ -249,7 +249,7 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
     found = Anomaly(kind=KIND, source=SOURCE, evidence=(0,), explanation="left out")
     unexplained = patch.object(checking, "explain", lambda *_, **__: found)
     with unexplained:
-        prepare(1000).judge()
+        prepare(1000).check()
     prepared = prepare(ops)
     before = _resident_bytes()
     best = math.inf
@@ -261,7 +261,7 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
             rival = stack.enter_context(porcupine(program, prepared.model, prepared.history, limit))
         for turn in range(_REPEATS_OF_SHORT):
             if right is None or _is_repeated(turn, best):
-                seconds, right = _timed(prepared.judge)
+                seconds, right = _timed(prepared.check)
                 best = min(best, seconds)
             if rival is not None and (
                 peer_time is None
@@ -271,13 +271,13 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
     memory = max(_peak_bytes() - before, 0)
     explained = best
     if isinstance(right, Invalid):
-        explained, _ = _timed(prepared.judge)
+        explained, _ = _timed(prepared.check)
     return Cost(best, explained, memory, type(right).__name__, peer_time)
 
 
-def _timed(judge: Judge) -> tuple[float, object]:
+def _timed(check: Check) -> tuple[float, object]:
     began = time.process_time()
-    right = judge()
+    right = check()
     assert right, "the timed check gave the wrong verdict"
     return time.process_time() - began, right
 

@@ -219,13 +219,13 @@ def list_lengths(ops: int) -> tuple[Run, Int64s]:
     run = Run.of(ops, rng)
     append, read = _numbered("append", "read")
     run.f = np.where(rng.random(ops) < 0.5, append, read)
-    place = np.empty(ops, dtype=np.int64)
+    position = np.empty(ops, dtype=np.int64)
     effects = np.array(run.effects)
     appends = run.f[effects] == append
-    place[effects] = np.cumsum(appends) - appends
-    longest = int(place[run.f == read].max(initial=0))
-    place[(run.f == append) & (place >= longest)] = NO_VALUE
-    return run, place
+    position[effects] = np.cumsum(appends) - appends
+    longest = int(position[run.f == read].max(initial=0))
+    position[(run.f == append) & (position >= longest)] = NO_VALUE
+    return run, position
 
 
 def semaphore(ops: int) -> Run:

@@ -122,14 +122,14 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
     """Replace three answers near the end with random answers to other calls of the same kind."""
     late = range(int(0.95 * len(ops)), len(ops))
-    telling = [at for at in late if _tells(ops[at].outcome)]
-    for at in telling[:3]:
+    informative = [at for at in late if _is_informative(ops[at].outcome)]
+    for at in informative[:3]:
         kind = type(ops[at].call)
         answers = [op.outcome for op in ops if type(op.call) is kind and isinstance(op.outcome, Ok)]
         ops[at] = replace(ops[at], outcome=rng.choice(answers))
 
 
-def _tells(outcome: Outcome) -> bool:
+def _is_informative(outcome: Outcome) -> bool:
     return isinstance(outcome, Failed) or (isinstance(outcome, Ok) and bool(outcome.values))
 
 

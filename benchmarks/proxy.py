@@ -66,7 +66,7 @@ async def run_in(client: Peer, work: Callable[..., Any], *arguments: Any) -> Any
     loop = asyncio.get_running_loop()
     loop.add_reader(client.answers.fileno(), done.set)
     try:
-        client.ask(work, *arguments)
+        client.request(work, *arguments)
         await done.wait()
         return client.answer()
     finally:

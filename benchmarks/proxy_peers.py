@@ -44,10 +44,10 @@ class Peer:
 
     @property
     def answers(self) -> Connection:
-        """Return the pipe that becomes readable when a function sent with ``ask`` has returned."""
+        """Return the pipe that is readable when a function sent with ``request`` has returned."""
         return self._pipe
 
-    def ask(self, work: Callable[..., Any], *arguments: Any) -> None:
+    def request(self, work: Callable[..., Any], *arguments: Any) -> None:
         self._pipe.send((work, arguments))
 
     def answer(self) -> Any:
@@ -85,11 +85,11 @@ def _accept(listener: socket.socket) -> None:
 def _serve_one(connection: socket.socket) -> None:
     scratch = memoryview(bytearray(PIECE))
     with connection:
-        wish = connection.recv(1)
-        if wish == ECHO:
+        request = connection.recv(1)
+        if request == ECHO:
             while count := connection.recv_into(scratch):
                 connection.sendall(scratch[:count])
-        elif wish == SWALLOW:
+        elif request == SWALLOW:
             left = int.from_bytes(connection.recv(8, socket.MSG_WAITALL), "big")
             while left:
                 left -= connection.recv_into(scratch)
@@ -187,11 +187,11 @@ def crowd(address: Address, count: int) -> tuple[int, int, int]:
     return echoed, opened - before, done - opened
 
 
-def _connect(address: Address, wish: bytes) -> socket.socket:
+def _connect(address: Address, request: bytes) -> socket.socket:
     connection = socket.create_connection(address, timeout=DEADLINE_S)
     connection.settimeout(None)
     _prepare(connection)
-    connection.sendall(wish)
+    connection.sendall(request)
     return connection
 
 

@@ -41,8 +41,8 @@ class SimulatedPolling:
     def __init__(self, rng: random.Random) -> None:
         self.polls: list[NodePoll] = []
         self._rng = rng
-        self._doubts = SuspectedViolations()
-        self._lives: dict[NodeId, list[SimulatedProcess]] = {}
+        self._suspected = SuspectedViolations()
+        self._incarnations: dict[NodeId, list[SimulatedProcess]] = {}
         self._logs: dict[NodeId, list[LogEntry]] = {}
         self._entries: dict[int, tuple[Entry, LogEntry]] = {}
         self._digests: dict[tuple[Node, int], int] = {}
@@ -61,47 +61,51 @@ class SimulatedPolling:
         """Go on polling after the run while answers look wrong, as a live run does."""
         scheduler = self._cluster.scheduler
         deadline = scheduler.now + FINAL_POLLING_MAX_NS
-        while self._doubts and scheduler.now < deadline:
+        while self._suspected and scheduler.now < deadline:
             scheduler.run_for(max(INTERVALS_MS) * MS)
 
     def _follow(self, cluster: SimulatedCluster, name: NodeId) -> Iterator[int]:
         """Poll a node for ever; yield the milliseconds to wait before going on."""
         while True:
             yield self._rng.choice(INTERVALS_MS)
-            yield from self._ask(cluster, name, for_log=False)
+            yield from self._poll(cluster, name, for_log=False)
             if self._rng.random() < LOG_CHANCE:
-                yield from self._ask(cluster, name, for_log=True)
-                yield from self._ask(cluster, name, for_log=False)
+                yield from self._poll(cluster, name, for_log=True)
+                yield from self._poll(cluster, name, for_log=False)
 
-    def _ask(self, cluster: SimulatedCluster, name: NodeId, *, for_log: bool) -> Iterator[int]:
-        life, requested = cluster.processes[name], Nanos(cluster.scheduler.now)
-        if not _answers(life):
+    def _poll(self, cluster: SimulatedCluster, name: NodeId, *, for_log: bool) -> Iterator[int]:
+        process, requested = cluster.processes[name], Nanos(cluster.scheduler.now)
+        if not _answers(process):
             return
-        early = self._log(life.host.node) if for_log else self._status(life.host.node)
+        early = self._log(process.host.node) if for_log else self._status(process.host.node)
         yield self._rng.choice(ANSWERS_MS)
-        if not _answers(life) or self._rng.random() < LOSS_CHANCE:
+        if not _answers(process) or self._rng.random() < LOSS_CHANCE:
             return
-        lives = self._lives.setdefault(name, [])
-        if life not in lives:
-            lives.append(life)
+        incarnations = self._incarnations.setdefault(name, [])
+        if process not in incarnations:
+            incarnations.append(process)
         now = Nanos(cluster.scheduler.now)
         poll: NodePoll
         if isinstance(early, Status):
             stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
-            status = structs.replace(self._status(life.host.node), **stale)
-            self._doubts.record_status(name, status)
+            status = structs.replace(self._status(process.host.node), **stale)
+            self._suspected.record_status(name, status)
             poll = StatusPoll(
-                node=name, incarnation=len(lives), requested=requested, answered=now, status=status
+                node=name,
+                incarnation=len(incarnations),
+                requested=requested,
+                answered=now,
+                status=status,
             )
         else:
             head = early[: self._rng.randint(0, len(early))]
-            tail = [e for e in self._log(life.host.node) if not head or e.index > head[-1].index]
+            tail = [e for e in self._log(process.host.node) if not head or e.index > head[-1].index]
             kept, added = diff_logs(self._logs.get(name, ()), head + tail)
             self._logs[name] = head + tail
-            self._doubts.record_log(name, head + tail)
+            self._suspected.record_log(name, head + tail)
             poll = LogPoll(
                 node=name,
-                incarnation=len(lives),
+                incarnation=len(incarnations),
                 requested=requested,
                 answered=now,
                 kept=kept,
@@ -129,5 +133,5 @@ class SimulatedPolling:
         return [self._entries[id(entry)][1] for entry in log]
 
 
-def _answers(life: SimulatedProcess) -> bool:
-    return life.alive and not life.paused and life.host.is_running
+def _answers(process: SimulatedProcess) -> bool:
+    return process.alive and not process.paused and process.host.is_running

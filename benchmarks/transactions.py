@@ -81,8 +81,8 @@ def synthetic(txns: int, seed: int = 1) -> TxnColumns:
     offset, seen_offset = [0], [0]
     for _ in range(txns):
         for _ in range(rng.choice((3, 4))):
-            place = rng.randrange(KEYS_ACTIVE)
-            k = active[place]
+            position = rng.randrange(KEYS_ACTIVE)
+            k = active[position]
             key.append(k)
             if rng.random() < 0.5:
                 f.append(READ)
@@ -95,7 +95,7 @@ def synthetic(txns: int, seed: int = 1) -> TxnColumns:
                 values.append(len(lists[k]))
                 version_key.append(k)
                 if len(lists[k]) == WRITES_PER_KEY:
-                    active[place] = len(lists)
+                    active[position] = len(lists)
                     lists.append(array("i"))
             seen_offset.append(len(seen))
         offset.append(len(f))
@@ -340,11 +340,11 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     sizes = [size for size in (10_000, 100_000, 1_000_000) if size < largest] + [largest]
     for size in sizes:
         columns = synthetic(size)
-        yield _timed("from columns", size, lambda c=columns: _judged(c))  # type: ignore[misc]
+        yield _timed("from columns", size, lambda c=columns: _run_checker(c))  # type: ignore[misc]
         one = stale(columns, 10, range(size // 2, size))
-        yield _timed("ten stale reads", size, lambda c=one: _judged(c))  # type: ignore[misc]
+        yield _timed("ten stale reads", size, lambda c=one: _run_checker(c))  # type: ignore[misc]
         many = stale(columns, size // 100, range(size))
-        yield _timed("1 % stale reads", size, lambda c=many: _judged(c))  # type: ignore[misc]
+        yield _timed("1 % stale reads", size, lambda c=many: _run_checker(c))  # type: ignore[misc]
         if size <= 100_000:
             history = History.of(ops_of(columns))
             with suspend_gc():
@@ -361,7 +361,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
             what = f"skew {skew}, {reads:.0%} reads, {model}"
             yield _timed(what, SKEWED_TXNS, partial(_decided, columns, model))
     part = stale(synthetic(20_000), 8_000, range(10_000))
-    yield _timed("8,000 stale reads", 20_000, lambda: _judged(part))
+    yield _timed("8,000 stale reads", 20_000, lambda: _run_checker(part))
 
 
 def measure_recorded(manifest: Path) -> Iterator[Measured]:
@@ -422,7 +422,7 @@ def _checked(path: Path) -> str:
     return str(check(read_history(path, LIST_TXNS).history))
 
 
-def _judged(columns: TxnColumns) -> str:
+def _run_checker(columns: TxnColumns) -> str:
     return _found(analyze(columns, "append", DEFAULT_MODELS, Budget()))
 
 

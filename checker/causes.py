@@ -46,7 +46,7 @@ class Tolerance(Enum):
 class Rule:
     """What a cause means, and the exit code of its run and, unless tolerated, of its campaign."""
 
-    meaning: str
+    description: str
     exit_code: ExitCode = ExitCode.INCONCLUSIVE
     tolerance: Tolerance = Tolerance.NEVER
 

@@ -31,10 +31,10 @@ from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.library.run import live_options_of, simulated_options_of, user_objects
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.kinds import FaultForm, FaultSeries, steps_of
-from hearsay.nemesis.plan import Pace
+from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
+from hearsay.nemesis.plan import FaultTiming
 from hearsay.nemesis.schedule import Schedule, heal_at
-from hearsay.planning.faults import apply_schedule, fault_kinds, node_names
+from hearsay.planning.faults import fault_kinds, node_names, options_for_schedule
 from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import validate_options
@@ -78,40 +78,44 @@ def schedules(
         # Not ``resolve``: the default workload need not fit the system, as runs may name another.
         run_options = live_options_of(system, options, objects)
         catalogue = load_catalogue(run_options, objects)
-        run_options = apply_schedule(run_options, catalogue)
+        run_options = options_for_schedule(run_options, catalogue)
         validate_options(run_options)
     kinds = fault_kinds(run_options, catalogue)
     try:
-        forms = {kind: catalogue.forms(kind, node_names(run_options)) for kind in kinds}
+        templates = {kind: catalogue.templates(kind, node_names(run_options)) for kind in kinds}
     except ImpossiblePlan as error:
         raise BadOption("--faults", str(error)) from error
-    if not forms:
+    if not templates:
         raise BadOption("--faults", "a schedule needs at least one kind of fault to choose from")
-    ordered = sorted((forms[kind] for kind in catalogue.kinds if kind in forms), key=_complexity)
+    ordered = sorted(
+        (templates[kind] for kind in catalogue.kinds if kind in templates), key=_complexity
+    )
     time_ns = round(run_options.time_s * SECOND)
-    healed_ns = time_ns - min(Pace().tail_ns, time_ns // 4)
+    healed_ns = time_ns - min(FaultTiming().tail_ns, time_ns // 4)
     return schedules_of(st.sampled_from(ordered).flatmap(st.sampled_from), healed_ns, faults_max)
 
 
 @st.composite
 def schedules_of(
-    draw: st.DrawFn, forms: st.SearchStrategy[FaultForm], healed_ns: int, faults_max: int
+    draw: st.DrawFn, templates: st.SearchStrategy[FaultTemplate], healed_ns: int, faults_max: int
 ) -> Schedule:
     """Generate up to ``faults_max`` faults with their times; cut them off at ``healed_ns``."""
 
     def times(max_ns: int) -> st.SearchStrategy[int]:
         return st.integers(0, max_ns // TICK_NS).map(lambda ticks: ticks * TICK_NS)
 
-    timed = st.tuples(forms, times(healed_ns - 1), times(Pace().duration_max_ns))
+    timed = st.tuples(templates, times(healed_ns - 1), times(FaultTiming().duration_max_ns))
     steps = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
-        for form, at_ns, duration_ns in draw(st.lists(timed, max_size=faults_max))
-        for step in steps_of(form, at_ns, duration_ns)
+        for template, at_ns, duration_ns in draw(st.lists(timed, max_size=faults_max))
+        for step in steps_of(template, at_ns, duration_ns)
         if step.at_ns < healed_ns
     ]
     return Schedule(steps=(*sorted(steps, key=lambda step: step.at_ns), heal_at(healed_ns)))
 
 
-def _complexity(forms: Sequence[FaultForm]) -> tuple[bool, bool]:
+def _complexity(templates: Sequence[FaultTemplate]) -> tuple[bool, bool]:
     """Rank a kind by its faults: while shrinking, Hypothesis is sure to try only the first few."""
-    return any(isinstance(form, FaultSeries) for form in forms), not isinstance(forms[0], Kill)
+    return any(isinstance(template, FaultSeries) for template in templates), not isinstance(
+        templates[0], Kill
+    )

@@ -20,12 +20,12 @@ from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,
-    FaultForm,
     FaultKind,
+    FaultTemplate,
     faults_of,
-    fixed_forms,
-    forms_of,
+    fixed_templates,
     is_default_variant,
+    templates_of,
     unknown_kind_message,
 )
 from hearsay.nemesis.links.conditions import ByteCondition
@@ -48,7 +48,7 @@ class Catalogue:
         roles: The roles of its nodes.
         unsupported_reason: Returns why the system does not support a fault, or ``None``.
         is_default: Returns whether a possible fault is planned by default. If not, it is planned
-            only for a kind that is named, and that has no default form.
+            only for a kind that is named, and that has no default template.
         mechanism: Returns the name of the mechanism by which a fault is injected.
         unsupported_triggers: Why a kind of trigger cannot fire in this system, for each that
             cannot.
@@ -74,46 +74,50 @@ class Catalogue:
         """Return whether ``kind`` may be asked for, but leaves nothing to do among ``nodes``."""
         return self.allows_noop_partitions and kind == "partition" and len(nodes) == 1
 
-    def forms(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
-        """Return the forms of a kind or variant that the system supports; there is at least one.
+    def templates(self, kind: str, nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
+        """Return the templates of a kind or variant that the system supports: at least one.
 
         Raises:
             ImpossiblePlan: There is no such kind, it needs more nodes, or the system supports none
-                of its forms.
+                of its templates.
         """
         if kind not in self.kinds:
             raise ImpossiblePlan(unknown_kind_message(kind, self.supported()))
-        if not (possible := self._supported_forms(kind, nodes)):
+        if not (possible := self._supported_templates(kind, nodes)):
             raise ImpossiblePlan(f"{kind}: {self.explain_unsupported(kind, nodes)}")
-        return [form for form in possible if self._are_default([form])] or possible
+        return [template for template in possible if self._are_default([template])] or possible
 
-    def _supported_forms(self, kind: str, nodes: Sequence[NodeId]) -> list[FaultForm]:
-        forms = forms_of(kind, nodes, self.kinds)
-        return [form for form in forms if not any(map(self.unsupported_reason, faults_of([form])))]
+    def _supported_templates(self, kind: str, nodes: Sequence[NodeId]) -> list[FaultTemplate]:
+        templates = templates_of(kind, nodes, self.kinds)
+        return [
+            template
+            for template in templates
+            if not any(map(self.unsupported_reason, faults_of([template])))
+        ]
 
-    def _are_default(self, forms: Sequence[FaultForm]) -> bool:
+    def _are_default(self, templates: Sequence[FaultTemplate]) -> bool:
         return all(
             self.tolerates(fault) if isinstance(fault, DamageFault) else self.is_default(fault)
-            for fault in faults_of(forms)
+            for fault in faults_of(templates)
         )
 
     def explain_unsupported(self, kind: str, nodes: Sequence[NodeId]) -> str:
-        """Return why the system supports no form of ``kind`` in a cluster of ``nodes``."""
+        """Return why the system supports no template of ``kind`` in a cluster of ``nodes``."""
         for node_count in range(len(nodes) + 1, len(SAMPLE_NODES) + 1):
-            if self._supported_forms(kind, SAMPLE_NODES[:node_count]):
+            if self._supported_templates(kind, SAMPLE_NODES[:node_count]):
                 return f"needs at least {node_count} nodes; this run has {len(nodes)}"
-        faults = faults_of(forms_of(kind, SAMPLE_NODES, self.kinds))
+        faults = faults_of(templates_of(kind, SAMPLE_NODES, self.kinds))
         return next(filter(None, map(self.unsupported_reason, faults)))
 
     def describe_missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
         """Say which faults a possible ``kind`` lacks, and why: "power: only on request".
 
         Raises:
-            ImpossiblePlan: The kind is not possible; see ``forms``.
+            ImpossiblePlan: The kind is not possible; see ``templates``.
         """
-        planned = faults_of(self.forms(kind, nodes))
+        planned = faults_of(self.templates(kind, nodes))
         by_reason: dict[str, dict[str, None]] = defaultdict(dict)
-        for fault in faults_of(forms_of(kind, nodes, self.kinds)):
+        for fault in faults_of(templates_of(kind, nodes, self.kinds)):
             if fault not in planned:
                 by_reason[self.unsupported_reason(fault) or _ON_REQUEST][kind_of(fault)] = None
         return [f"{', '.join(names)}: {reason}" for reason, names in by_reason.items()]
@@ -122,12 +126,14 @@ class Catalogue:
         """Return the kinds, and those variants that a kind alone does not stand for."""
         return [kind for kind in self.kinds if not is_default_variant(kind)]
 
-    def supported(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> dict[str, Sequence[FaultForm]]:
-        """Return the forms of every kind and variant that is possible in a cluster of ``nodes``."""
+    def supported(
+        self, nodes: Sequence[NodeId] = SAMPLE_NODES
+    ) -> dict[str, Sequence[FaultTemplate]]:
+        """Return the templates of every kind and variant that is possible with ``nodes``."""
         return {
-            kind: self.forms(kind, nodes)
+            kind: self.templates(kind, nodes)
             for kind in self.kinds
-            if self._supported_forms(kind, nodes)
+            if self._supported_templates(kind, nodes)
         }
 
     def default_kinds(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
@@ -191,7 +197,7 @@ def _why_not_simulated(fault: Fault) -> str | None:
 
 CRASHES_AT_STEPS: Final = FaultKind(
     FAULT_KINDS["crash"].summary,
-    fixed_forms(
+    fixed_templates(
         CrashAt(Leader(), CrashMoment.PERSISTED),
         CrashAt(Leader(), CrashMoment.SEND, 2),
         CrashAt(AnyNode(), CrashMoment.PERSIST, 3),
@@ -203,7 +209,7 @@ CRASHES_AT_STEPS: Final = FaultKind(
 
 _SMALL_SKEWS: Final = FaultKind(
     FAULT_KINDS["clock:skew"].summary,
-    fixed_forms(
+    fixed_templates(
         ClockSkew(Leader(), 3 * SECOND),
         ClockSkew(AnyNode(), -1 * SECOND),
         ClockSkew(Minority(), 500 * MS),
@@ -211,7 +217,7 @@ _SMALL_SKEWS: Final = FaultKind(
 )
 """A simulated node's only clock stands still instead of going back, so an hour would never end."""
 
-STOCK: Final = Catalogue(
+SIMULATOR_CATALOGUE: Final = Catalogue(
     kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},
     unsupported_reason=_why_not_simulated,
 )

@@ -19,7 +19,7 @@ from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Shun
-from hearsay.nemesis.kinds import FaultForm, steps_of
+from hearsay.nemesis.kinds import FaultTemplate, steps_of
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, TriggerNode
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
@@ -37,7 +37,7 @@ _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 def add_follow_up(
     rng: random.Random,
     first: Sequence[TimedFault],
-    second: FaultForm,
+    second: FaultTemplate,
     window_ns: int,
     catalogue: Catalogue,
 ) -> tuple[Sequence[TimedFault], Sequence[TimedFault]]:

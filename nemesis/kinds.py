@@ -1,8 +1,9 @@
 """The thirteen kinds of faults and their variants, such as "partition" and "partition:bridge".
 
-Each of these names stands for a list of *forms*.  A form is a single fault, such as "isolate the
-leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The form that is aimed at the leader comes
-first.  A kind alone has the forms of its *usual* variants; the other variants must be named.
+Each of these names stands for a list of *templates*.  A template is a single fault, such as
+"isolate the leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The template that is aimed at
+the leader comes first.  A kind alone has the templates of its *usual* variants; the other variants
+must be named.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ ALL: Final = "all"
 """The value of ``--faults`` that stands for every kind that the system supports."""
 
 SAMPLE_NODES: Final = tuple(NodeId(f"n{number}") for number in range(5))
-"""The nodes of a sample cluster that is large enough for every form."""
+"""The nodes of a sample cluster that is large enough for every template."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,8 +128,8 @@ class Simultaneous:
         return ", and ".join(fault.describe() for fault in self.faults)
 
 
-FaultForm: TypeAlias = Fault | FaultSeries | Simultaneous
-FormsFactory: TypeAlias = Callable[[Sequence[NodeId]], Sequence[FaultForm]]
+FaultTemplate: TypeAlias = Fault | FaultSeries | Simultaneous
+TemplateFactory: TypeAlias = Callable[[Sequence[NodeId]], Sequence[FaultTemplate]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,26 +138,28 @@ class FaultKind:
 
     Attributes:
         summary: One line that describes it.
-        forms: Returns its forms, given the nodes.  A variant that lacks this has those forms of
-            its kind that bear its name.
+        templates: Returns its templates, given the nodes.  A variant that lacks this has those
+            templates of its kind that bear its name.
     """
 
     summary: str
-    forms: FormsFactory | None = None
+    templates: TemplateFactory | None = None
 
 
-def fixed_forms(*forms: FaultForm) -> FormsFactory:
-    """Return the forms of a kind that has the same ones in every cluster."""
-    return lambda _: forms
+def fixed_templates(*templates: FaultTemplate) -> TemplateFactory:
+    """Return the templates of a kind that has the same ones in every cluster."""
+    return lambda _: templates
 
 
-def forms_of(name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]) -> list[FaultForm]:
-    """Return the forms of a kind or variant for which ``nodes`` are enough; perhaps none."""
-    if (forms := kinds[name].forms) is not None:
-        return [it for it in forms(nodes) if all(_fits(one, nodes) for one in faults_of([it]))]
+def templates_of(
+    name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]
+) -> list[FaultTemplate]:
+    """Return the templates of a kind or variant for which ``nodes`` are enough; perhaps none."""
+    if (templates := kinds[name].templates) is not None:
+        return [it for it in templates(nodes) if all(_fits(one, nodes) for one in faults_of([it]))]
     kind = without_variant(name)
     # A fault that is the only usual variant of its kind bears the kind's name: "kill".
-    return [it for it in forms_of(kind, nodes, kinds) if names_in([it]) in ((name,), (kind,))]
+    return [it for it in templates_of(kind, nodes, kinds) if names_in([it]) in ((name,), (kind,))]
 
 
 def _fits(fault: Fault, nodes: Sequence[NodeId]) -> bool:
@@ -183,8 +186,8 @@ def is_default_variant(name: str) -> bool:
     """Return whether ``name`` is a variant that its kind alone stands for, among others."""
     if name not in variants_of(kind := without_variant(name)):
         return False
-    first = forms_of(name, SAMPLE_NODES, FAULT_KINDS)[0]
-    return first in forms_of(kind, SAMPLE_NODES, FAULT_KINDS)
+    first = templates_of(name, SAMPLE_NODES, FAULT_KINDS)[0]
+    return first in templates_of(kind, SAMPLE_NODES, FAULT_KINDS)
 
 
 def unknown_kind_message(name: str, known: Collection[str]) -> str:
@@ -197,35 +200,35 @@ def unknown_kind_message(name: str, known: Collection[str]) -> str:
     return not_one_of(name, kinds)
 
 
-def steps_of(form: FaultForm, at_ns: int, duration_ns: int) -> Sequence[TimedFault]:
-    """Return the timed faults of ``form``; a series may take longer than ``duration_ns``."""
-    if isinstance(form, FaultSeries):
-        return form.steps(at_ns, duration_ns)
+def steps_of(template: FaultTemplate, at_ns: int, duration_ns: int) -> Sequence[TimedFault]:
+    """Return the timed faults of ``template``; a series may take longer than ``duration_ns``."""
+    if isinstance(template, FaultSeries):
+        return template.steps(at_ns, duration_ns)
     return [
         TimedFault(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=fault)
-        for fault in faults_of([form])
+        for fault in faults_of([template])
     ]
 
 
-def faults_of(forms: Iterable[FaultForm]) -> tuple[Fault, ...]:
-    """Return the distinct faults in ``forms``, with those that have several unpacked."""
+def faults_of(templates: Iterable[FaultTemplate]) -> tuple[Fault, ...]:
+    """Return the distinct faults in ``templates``, with those that have several unpacked."""
     found: dict[Fault, None] = {}
-    for form in forms:
+    for template in templates:
         found |= dict.fromkeys(
-            form.faults if isinstance(form, FaultSeries | Simultaneous) else (form,)
+            template.faults if isinstance(template, FaultSeries | Simultaneous) else (template,)
         )
     return tuple(found)
 
 
-def names_in(forms: Iterable[FaultForm]) -> tuple[str, ...]:
-    """Return the distinct names that the faults in ``forms`` have in journals."""
-    return tuple(dict.fromkeys(map(kind_of, faults_of(forms))))
+def names_in(templates: Iterable[FaultTemplate]) -> tuple[str, ...]:
+    """Return the distinct names that the faults in ``templates`` have in journals."""
+    return tuple(dict.fromkeys(map(kind_of, faults_of(templates))))
 
 
-# --- forms that depend on the cluster, or that several names share -----------------
+# --- templates that depend on the cluster, or that several names share -----------------
 
 
-def _partitions(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _partitions(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     shapes: list[Fault] = [Isolate(Leader()), OneWay(Leader(), All()), OneWay(All(), Leader())]
     if len(nodes) >= 3:
         shapes += [Isolate(Follower()), Bridge(), Halves(), Shun(Minority()), Sieve(0.3)]
@@ -234,18 +237,18 @@ def _partitions(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
     return shapes
 
 
-def _on_nodes(fault: Callable[[Target], Fault]) -> FormsFactory:
-    def forms(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _on_nodes(fault: Callable[[Target], Fault]) -> TemplateFactory:
+    def templates(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
         targets: list[Target] = [Leader(), Follower()]
         if minority_size(len(nodes)) > 1:
             targets.append(Minority())
         return [fault(target) for target in targets]
 
-    return forms
+    return templates
 
 
-def _on_links(fault: Callable[[Target], Fault]) -> FormsFactory:
-    return fixed_forms(fault(Leader()), fault(AnyNode()), fault(All()))
+def _on_links(fault: Callable[[Target], Fault]) -> TemplateFactory:
+    return fixed_templates(fault(Leader()), fault(AnyNode()), fault(All()))
 
 
 def _series(period_ms: int, active_ms: int, *faults: Fault) -> FaultSeries:
@@ -256,26 +259,26 @@ def _single_node_targets(nodes: Sequence[NodeId]) -> list[Target]:
     return [Named((node,)) for node in nodes]
 
 
-def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     victims: list[Target] = [Leader(), *_single_node_targets(nodes)]
     return [_series(1_200, 0, *[Kill(target)] * 3) for target in victims]
 
 
-def _rolling(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _rolling(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     return [
         _series(1_500, active_ms, *(fault(target) for target in _single_node_targets(nodes)))
         for fault, active_ms in ((Terminate, 0), (Kill, 0), (Pause, 1_000))
     ]
 
 
-def _damages(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _damages(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     noticeable = (FlipBit(Leader()), ZeroBlock(AnyNode()))
     if len(nodes) == 1:  # Without another copy, nobody can tell that the newest data are missing.
         return noticeable
     return (*noticeable, TruncateFile(AnyNode()), RestoreFile(AnyNode()), WipeDisk(AnyNode()))
 
 
-def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[FaultForm]:
+def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     first, *others = _on_nodes(RemoveNode)(nodes)
     return (first, TransferLeadership(Follower()), *others)
 
@@ -333,15 +336,15 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "partition:sieve": FaultKind("each link is cut by chance, in each direction"),
     "partition:non-transitive": FaultKind(
         "two nodes do not hear each other, but all others hear both",
-        fixed_forms(NonTransitive(), NonTransitive(how=_VERY_SLOW)),
+        fixed_templates(NonTransitive(), NonTransitive(how=_VERY_SLOW)),
     ),
     "partition:flapping": FaultKind(
         "nodes are isolated in turn, so that the majority keeps changing",
-        fixed_forms(FlappingPartition(_ms(1_000)), FlappingPartition(_ms(300))),
+        fixed_templates(FlappingPartition(_ms(1_000)), FlappingPartition(_ms(300))),
     ),
     "partition:slow": FaultKind(
         "the cluster is split by slow links instead of cuts",
-        fixed_forms(
+        fixed_templates(
             Isolate(Leader(), how=_VERY_SLOW),
             Halves(how=_VERY_SLOW),
             OneWay(Leader(), All(), how=_VERY_SLOW),
@@ -349,7 +352,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "slow": FaultKind(
         "links get slower",
-        fixed_forms(
+        fixed_templates(
             SlowLinks(Leader(), _ms(100), _ms(50)),
             SlowLinks(AnyNode(), _ms(300), _ms(100)),
             SlowLinks(All(), _ms(20), _ms(20)),
@@ -358,7 +361,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "slow:uniform": FaultKind("links get a latency with uniform jitter"),
     "slow:random": FaultKind(
         "links get random delays: normal, exponential or Pareto",
-        fixed_forms(
+        fixed_templates(
             SlowRandom(Leader(), _ms(60), _ms(40), Distribution.NORMAL),
             SlowRandom(AnyNode(), _ms(100), _ms(100), Distribution.EXPONENTIAL),
             SlowRandom(All(), _ms(10), _ms(10), Distribution.PARETO),
@@ -366,13 +369,13 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "slow:throttle": FaultKind(
         "links carry only a few bytes a second",
-        fixed_forms(
+        fixed_templates(
             Throttle(Leader(), 20_000), Throttle(AnyNode(), 2_000), Throttle(All(), 50_000)
         ),
     ),
     "lossy": FaultKind(
         "messages are lost, repeated and reordered",
-        fixed_forms(
+        fixed_templates(
             LossyLinks(All(), loss=0.1, duplication=0.1, straggling=0.1),
             LossyLinks(Leader(), loss=0.3),
             LossyLinks(AnyNode(), straggling=0.5),
@@ -380,7 +383,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         ),
     ),
     "connections": FaultKind(
-        "connections break", fixed_forms(ResetConnections(Leader()), ResetConnections(All()))
+        "connections break", fixed_templates(ResetConnections(Leader()), ResetConnections(All()))
     ),
     "connections:reset": FaultKind("all connections of a node are broken once"),
     "connections:refuse": FaultKind(
@@ -391,20 +394,21 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "connections:limit": FaultKind(
         "links allow only a few connections at a time",
-        fixed_forms(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
+        fixed_templates(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
     ),
     "connections:slow-close": FaultKind(
-        "nodes die, and their peers learn late that connections ended", fixed_forms(*_SLOW_CLOSES)
+        "nodes die, and their peers learn late that connections ended",
+        fixed_templates(*_SLOW_CLOSES),
     ),
     "connections:split": FaultKind(
         "messages arrive in small pieces",
-        fixed_forms(SplitMessages(All()), SplitMessages(AnyNode())),
+        fixed_templates(SplitMessages(All()), SplitMessages(AnyNode())),
     ),
     "connections:cut": FaultKind(
         "connections end in the middle of a message",
-        fixed_forms(CutConnections(All()), CutConnections(Leader(), 0.3)),
+        fixed_templates(CutConnections(All()), CutConnections(Leader(), 0.3)),
     ),
-    "calls": FaultKind("single remote procedure calls go wrong", fixed_forms(*_CALL_FAULTS)),
+    "calls": FaultKind("single remote procedure calls go wrong", fixed_templates(*_CALL_FAULTS)),
     **{
         f"calls:{how.value}": FaultKind(f"single calls {phrase}")
         for how, phrase in RPC_FAULT_PHRASES.items()
@@ -416,27 +420,27 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "kill:restart": FaultKind(
         "processes are ended and immediately restarted",
-        fixed_forms(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
+        fixed_templates(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
     ),
     "kill:loop": FaultKind("one node is killed again after each restart", _crash_loops),
     "kill:rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
     "kill:all": FaultKind(
         "all nodes are down at the same time",
-        fixed_forms(Kill(All()), Terminate(All()), Pause(All()), PowerLoss(All())),
+        fixed_templates(Kill(All()), Terminate(All()), Pause(All()), PowerLoss(All())),
     ),
     "pause": FaultKind("processes are stopped (SIGSTOP) and resumed later", _on_nodes(Pause)),
     "crash": FaultKind(
         "processes crash at critical moments, such as between sync and answer",
-        fixed_forms(*_CRASHES),
+        fixed_templates(*_CRASHES),
     ),
     "crash:at-call": FaultKind("a process is killed just before or after a write, sync or rename"),
     "crash:torn": FaultKind(
         "nodes are killed during a write, which leaves half a record in the log",
-        fixed_forms(CrashTorn(Leader()), CrashTorn(Follower()), CrashTorn(All())),
+        fixed_templates(CrashTorn(Leader()), CrashTorn(Follower()), CrashTorn(All())),
     ),
     "power": FaultKind(
         "machines lose power, so unsynced writes are lost",
-        fixed_forms(
+        fixed_templates(
             PowerLoss(Leader()),
             PowerLoss(AnyNode(), torn=True),
             PowerLoss(All()),
@@ -445,7 +449,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "disk": FaultKind(
         "disks are full, slow or read-only, or fail to sync",
-        fixed_forms(
+        fixed_templates(
             DiskSlow(Leader(), _ms(300)),
             DiskFull(Leader()),
             DiskFailSync(AnyNode()),
@@ -457,24 +461,24 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "disk:full": FaultKind("writes fail because there is no room"),
     "disk:quota": FaultKind(
         "there is no room but that of the files that a node deletes",
-        fixed_forms(DiskFull(Leader(), reclaims=True), DiskFull(All(), reclaims=True)),
+        fixed_templates(DiskFull(Leader(), reclaims=True), DiskFull(All(), reclaims=True)),
     ),
     "disk:slow": FaultKind("every sync returns late"),
     "disk:read-only": FaultKind("every change of a file fails"),
     "disk:fail-sync": FaultKind("the next sync fails"),
     "damage": FaultKind("files are corrupted, cut short, set back or lost", _damages),
     "damage:flip-bit": FaultKind(
-        "one bit of a file is flipped", fixed_forms(FlipBit(Leader()), FlipBit(Follower()))
+        "one bit of a file is flipped", fixed_templates(FlipBit(Leader()), FlipBit(Follower()))
     ),
     "damage:zero-block": FaultKind("a block of a file is overwritten with zeros"),
-    "damage:truncate": FaultKind("a file loses its end", fixed_forms(TruncateFile(AnyNode()))),
+    "damage:truncate": FaultKind("a file loses its end", fixed_templates(TruncateFile(AnyNode()))),
     "damage:restore": FaultKind(
-        "files are replaced by older copies", fixed_forms(RestoreFile(AnyNode()))
+        "files are replaced by older copies", fixed_templates(RestoreFile(AnyNode()))
     ),
-    "damage:wipe": FaultKind("a node loses all its data", fixed_forms(WipeDisk(AnyNode()))),
+    "damage:wipe": FaultKind("a node loses all its data", fixed_templates(WipeDisk(AnyNode()))),
     "clock": FaultKind(
         "clocks are set forward or back, or run far too fast or slow",
-        fixed_forms(
+        fixed_templates(
             ClockBump(Leader(), 10 * SECOND),
             ClockBump(AnyNode(), -2 * SECOND),
             ClockBump(AnyNode(), 500 * MS),
@@ -486,7 +490,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "clock:rate": FaultKind("clocks run far too fast or slow"),
     "clock:strobe": FaultKind(
         "wall clocks jump forward and back all the time",
-        fixed_forms(
+        fixed_templates(
             ClockStrobe(Leader(), _ms(200), _ms(100)),
             ClockStrobe(Follower(), _ms(2_000), _ms(500)),
             ClockStrobe(All(), _ms(50), _ms(20)),
@@ -494,7 +498,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "clock:skew": FaultKind(
         "wall clocks are set wrong and corrected, as by an operator or NTP",
-        fixed_forms(
+        fixed_templates(
             ClockSkew(Leader(), 8 * SECOND),
             ClockSkew(AnyNode(), -8 * SECOND),
             ClockSkew(All(), 3_600 * SECOND),
@@ -502,7 +506,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "clock:drift": FaultKind(
         "clocks drift apart, too little to break leases",
-        fixed_forms(
+        fixed_templates(
             ClockDrift(Leader(), -LEASE_DRIFT_PPM), ClockDrift(Follower(), LEASE_DRIFT_PPM)
         ),
     ),
@@ -512,15 +516,15 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "membership:remove": FaultKind("nodes are removed from the cluster, and added again"),
     "membership:transfer": FaultKind(
         "leadership is handed to another node; that counts only if the leader changes",
-        fixed_forms(*_TRANSFERS),
+        fixed_templates(*_TRANSFERS),
     ),
     "membership:replace": FaultKind(
         "machines are replaced by empty ones",
-        fixed_forms(ReplaceNode(Leader()), ReplaceNode(Follower())),
+        fixed_templates(ReplaceNode(Leader()), ReplaceNode(Follower())),
     ),
     "membership:storm": FaultKind(
         "leadership is transferred again and again",
-        fixed_forms(*(_series(500, 0, fault) for fault in _TRANSFERS)),
+        fixed_templates(*(_series(500, 0, fault) for fault in _TRANSFERS)),
     ),
 }
 """Every kind, followed by its variants."""

@@ -12,18 +12,18 @@ from typing import Final, get_args
 from msgspec.structs import replace
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.follow_ups import add_follow_up
-from hearsay.nemesis.kinds import FaultForm, FaultSeries, steps_of
+from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.trigger import BecomesLeader, Trigger
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pace:
+class FaultTiming:
     """The timing of the faults in a run; all fields are in nanoseconds.
 
     Attributes:
@@ -63,28 +63,28 @@ def plan(
     nodes: Sequence[NodeId],
     until_ns: Nanos,
     *,
-    pace: Pace | None = None,
+    timing: FaultTiming | None = None,
     is_paced: bool = False,
     scale: float = 1.0,
     leader_first: bool = True,
     at_once: int = 1,
     at_events: bool = False,
-    catalogue: Catalogue = STOCK,
+    catalogue: Catalogue = SIMULATOR_CATALOGUE,
 ) -> Schedule:
     """Sample a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
-    The kinds take turns, and each kind uses all its forms before it repeats one. If the run is
-    too short for ``pace``, a single fault lasts from 25% to 75% of the run.
+    The kinds take turns, and each kind uses all its templates before it repeats one. If the run is
+    too short for ``timing``, a single fault lasts from 25% to 75% of the run.
 
     Args:
         rng: The only source of randomness.
         kinds: Kinds, or variants of kinds.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
-        pace: The timing of the faults; the default gives six faults in 30 s.
+        timing: The timing of the faults; the default gives six faults in 30 s.
         is_paced: True if the system's progress decides instead; see ``TimedFault``.
         scale: The factor by which the times of a paced plan are multiplied.
-        leader_first: True if each kind begins with the form aimed at the leader.
+        leader_first: True if each kind begins with the template aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are sampled and merged.
         at_events: True if each fault is followed by one that strikes at an event.
@@ -102,65 +102,69 @@ def plan(
         raise ImpossiblePlan(
             f"--at-events has no event to wait for: {catalogue.unsupported_triggers[BecomesLeader]}"
         )
-    pace = pace or Pace()
+    timing = timing or FaultTiming()
     # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
-    forms = [catalogue.forms(kind, nodes) for kind in ordered]
+    templates = [catalogue.templates(kind, nodes) for kind in ordered]
     steps: list[TimedFault] = []
-    for _ in range(at_once if forms else 0):
+    for _ in range(at_once if templates else 0):
         cycles = [
-            _shuffled_cycle(rng, kind_forms, leader_first=leader_first) for kind_forms in forms
+            _shuffled_cycle(rng, kind_templates, leader_first=leader_first)
+            for kind_templates in templates
         ]
-        windows = _sample_windows(rng, until_ns, pace)
+        windows = _sample_windows(rng, until_ns, timing)
         interleaved = _interleave(rng, cycles)
-        if is_paced and windows[0][0] == pace.first_ns:  # Else the run is too short to wait in.
+        if is_paced and windows[0][0] == timing.first_ns:  # Else the run is too short to wait in.
             follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
             steps += _plan_paced(
-                rng, interleaved, until_ns - int(scale * pace.tail_ns), follow_up, scale
+                rng, interleaved, until_ns - int(scale * timing.tail_ns), follow_up, scale
             )
         elif at_events:
             steps += _fill_with_follow_ups(
-                rng, windows, interleaved, catalogue, until_ns - pace.tail_ns
+                rng, windows, interleaved, catalogue, until_ns - timing.tail_ns
             )
         else:
-            steps += _fill_windows(windows, interleaved, until_ns, pace)
+            steps += _fill_windows(windows, interleaved, until_ns, timing)
     steps.sort(key=lambda step: step.at_ns)
     ended_ns = max((step.end_ns for step in steps), default=0)
-    healed_ns = Nanos(max(ended_ns, until_ns - pace.tail_ns))
+    healed_ns = Nanos(max(ended_ns, until_ns - timing.tail_ns))
     return Schedule(steps=(*steps, heal_at(healed_ns)))
 
 
 def _fill_windows(
-    windows: Sequence[tuple[int, int]], forms: Iterator[FaultForm], until_ns: int, pace: Pace
+    windows: Sequence[tuple[int, int]],
+    templates: Iterator[FaultTemplate],
+    until_ns: int,
+    timing: FaultTiming,
 ) -> list[TimedFault]:
-    """Schedule one item of ``forms`` in each time window, and return the timed faults.
+    """Schedule one item of ``templates`` in each time window, and return the timed faults.
 
     A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
     several. If a series outlasts its window, the next item begins later. Faults that would last
-    into the final ``pace.tail_ns`` of the run are left out.
+    into the final ``timing.tail_ns`` of the run are left out.
     """
     steps: list[TimedFault] = []
     free_ns = 0
     for window_ns, duration_ns in windows:
         at_ns = max(window_ns, free_ns)
-        next_steps = steps_of(next(forms), at_ns, duration_ns)
-        last_ns = max(until_ns - pace.tail_ns, window_ns + duration_ns)
+        next_steps = steps_of(next(templates), at_ns, duration_ns)
+        last_ns = max(until_ns - timing.tail_ns, window_ns + duration_ns)
         fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= last_ns]
         if not fitting and at_ns == window_ns:
             fitting = [replace(next_steps[0], duration_ns=Nanos(duration_ns))]
         steps += fitting
-        free_ns = next_steps[-1].at_ns + next_steps[-1].duration_ns + pace.recovery_ns
+        free_ns = next_steps[-1].at_ns + next_steps[-1].duration_ns + timing.recovery_ns
     return steps
 
 
 def _fill_with_follow_ups(
     rng: random.Random,
     windows: Sequence[tuple[int, int]],
-    forms: Iterator[FaultForm],
+    templates: Iterator[FaultTemplate],
     catalogue: Catalogue,
     last_ns: int,
 ) -> list[TimedFault]:
-    """Schedule an item of ``forms`` and its follow-up in every two windows.
+    """Schedule an item of ``templates`` and its follow-up in every two windows.
 
     A series keeps all its steps, and delays what comes after it.  If it would last beyond
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
@@ -174,9 +178,9 @@ def _fill_with_follow_ups(
         end_ns = ends_ns[min(number + 1, len(windows) - 1)]
         if end_ns == at_ns + duration_ns:  # The last window is shared.
             duration_ns = _floor_to_ms(duration_ns // 4)
-        first = steps_of(next(forms), at_ns + delay_ns, duration_ns)
+        first = steps_of(next(templates), at_ns + delay_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
-        for part in add_follow_up(rng, first, next(forms), window_ns, catalogue):
+        for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
             fitting = [step for step in part if step.end_ns <= last_ns]
             if len(fitting) < len(part):
                 return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
@@ -185,26 +189,28 @@ def _fill_with_follow_ups(
     return steps
 
 
-def _sample_windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
+def _sample_windows(
+    rng: random.Random, until_ns: int, timing: FaultTiming
+) -> list[tuple[int, int]]:
     """Sample the (start, duration) of each fault, in nanoseconds.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit. Times are rounded down to whole milliseconds.
     """
-    available_ns = until_ns - pace.first_ns - pace.tail_ns
-    min_ns = pace.duration_min_ns + pace.recovery_ns
+    available_ns = until_ns - timing.first_ns - timing.tail_ns
+    min_ns = timing.duration_min_ns + timing.recovery_ns
     if available_ns < min_ns:
         return [(until_ns // 4, until_ns // 2)]
-    count = max(1, available_ns // pace.interval_ns)
+    count = max(1, available_ns // timing.interval_ns)
     shares = [(rng.expovariate(1.0), rng.expovariate(2.0)) for _ in range(count)]
     unit_ns = (available_ns - count * min_ns) / sum(map(sum, shares))
-    extra_max_ns = pace.duration_max_ns - pace.duration_min_ns
+    extra_max_ns = timing.duration_max_ns - timing.duration_min_ns
     windows = []
-    at_ns = pace.first_ns
+    at_ns = timing.first_ns
     for duration_share, recovery_share in shares:
-        duration_ns = pace.duration_min_ns + min(extra_max_ns, int(duration_share * unit_ns))
+        duration_ns = timing.duration_min_ns + min(extra_max_ns, int(duration_share * unit_ns))
         windows.append((_floor_to_ms(at_ns), _floor_to_ms(duration_ns)))
-        at_ns += duration_ns + pace.recovery_ns + int(recovery_share * unit_ns)
+        at_ns += duration_ns + timing.recovery_ns + int(recovery_share * unit_ns)
     return windows
 
 
@@ -212,7 +218,9 @@ def _floor_to_ms(time_ns: int) -> int:
     return time_ns // MS * MS
 
 
-def _interleave(rng: random.Random, cycles: Sequence[Iterator[FaultForm]]) -> Iterator[FaultForm]:
+def _interleave(
+    rng: random.Random, cycles: Sequence[Iterator[FaultTemplate]]
+) -> Iterator[FaultTemplate]:
     """Yield faults forever, in rounds: one of each fault kind, in random order.
 
     ``cycles`` has one endless iterator for each kind.
@@ -223,18 +231,18 @@ def _interleave(rng: random.Random, cycles: Sequence[Iterator[FaultForm]]) -> It
 
 
 def _shuffled_cycle(
-    rng: random.Random, forms: Sequence[FaultForm], *, leader_first: bool
-) -> Iterator[FaultForm]:
-    """Yield the forms of one fault kind forever, shuffled anew for each round.
+    rng: random.Random, templates: Sequence[FaultTemplate], *, leader_first: bool
+) -> Iterator[FaultTemplate]:
+    """Yield the templates of one fault kind forever, shuffled anew for each round.
 
-    ``forms[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
+    ``templates[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
     """
-    first, *others = forms
+    first, *others = templates
     if leader_first:
         yield first
         yield from rng.sample(others, len(others))
     while True:
-        yield from rng.sample(forms, len(forms))
+        yield from rng.sample(templates, len(templates))
 
 
 _BRIEF_SHARE: Final = 0.2
@@ -252,15 +260,16 @@ _EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the even
 
 def _plan_paced(
     rng: random.Random,
-    forms: Iterator[FaultForm],
+    templates: Iterator[FaultTemplate],
     last_ns: int,
     follow_up: Callable[
-        [Sequence[TimedFault], FaultForm, int], tuple[Sequence[TimedFault], Sequence[TimedFault]]
+        [Sequence[TimedFault], FaultTemplate, int],
+        tuple[Sequence[TimedFault], Sequence[TimedFault]],
     ]
     | None,
     scale: float,
 ) -> list[TimedFault]:
-    """Schedule ``forms`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
+    """Schedule ``templates`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
 
     def sample_ns(limits_ms: tuple[int, int]) -> int:
         return round(scale * rng.randint(*limits_ms)) * MS
@@ -269,21 +278,21 @@ def _plan_paced(
     at_ns = sample_ns(_FIRST_MS)
     waits = True
     while at_ns < last_ns:
-        form = next(forms)
-        silences = isinstance(form, Partition) or getattr(form, "silences", False)
+        template = next(templates)
+        silences = isinstance(template, Partition) or getattr(template, "silences", False)
         is_brief = bool(steps) and silences and rng.random() < _BRIEF_SHARE
         default_ms = _SILENCING_MS if silences else _OTHER_MS
         limits = (
-            _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(form, ClockFault) else default_ms
+            _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(template, ClockFault) else default_ms
         )
-        first, *rest = steps_of(form, at_ns, min(sample_ns(limits), last_ns - at_ns))
-        holds = not is_brief and not isinstance(form, FaultSeries)
+        first, *rest = steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
+        holds = not is_brief and not isinstance(template, FaultSeries)
         next_steps = [
             replace(first, waits=waits, holds=holds),
             *(replace(step, holds=holds) for step in rest),
         ]
         if follow_up is not None:
-            next_steps = [*chain(*follow_up(next_steps, next(forms), sample_ns(_EVENT_MS)))]
+            next_steps = [*chain(*follow_up(next_steps, next(templates), sample_ns(_EVENT_MS)))]
         steps += (step for step in next_steps if step.end_ns <= last_ns)
         at_ns = max(step.end_ns for step in next_steps) + sample_ns(
             _BRIEF_MS if is_brief else _GAP_MS

@@ -24,7 +24,14 @@ from hearsay.nemesis.faults.network import (
     ResetConnections,
 )
 from hearsay.nemesis.faults.process import CrashAt
-from hearsay.nemesis.kinds import ALL, FAULT_KINDS, FaultForm, FaultKind, FaultSeries, fixed_forms
+from hearsay.nemesis.kinds import (
+    ALL,
+    FAULT_KINDS,
+    FaultKind,
+    FaultSeries,
+    FaultTemplate,
+    fixed_templates,
+)
 from hearsay.nemesis.links.conditions import CUT, Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
 from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
@@ -95,7 +102,7 @@ def catalogue_of(system: System) -> Catalogue:
             return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
         return _OPT_IN.isdisjoint(_requirements(fault))
 
-    def tolerates(fault: Fault) -> bool:
+    def tolerates_damage(fault: Fault) -> bool:
         # ``WipeDisk`` is the only damage without ``how``.
         return getattr(fault, "how", "wipe") in system.files.tolerated
 
@@ -112,7 +119,7 @@ def catalogue_of(system: System) -> Catalogue:
         unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
         mechanism=lambda fault: mechanism(fault).name,
-        tolerates=tolerates,
+        tolerates=tolerates_damage,
         allows_noop_partitions=isinstance(system.messages, MaelstromNetwork),
     )
     for name, each in methods.items():
@@ -191,7 +198,7 @@ def _requirements(fault: Fault) -> tuple[object, ...]:
 
 def _custom_kind(name: str, method: FaultMethod) -> FaultKind:
     fault = Custom(parse_target(method.target), name)
-    form: FaultForm = fault
+    template: FaultTemplate = fault
     if not method.has_undo:
-        form = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, active_ns=0)
-    return FaultKind(method.summary or "a fault of the system's own", fixed_forms(form))
+        template = FaultSeries(faults=(fault,), period_ns=_REPEAT_NS, active_ns=0)
+    return FaultKind(method.summary or "a fault of the system's own", fixed_templates(template))

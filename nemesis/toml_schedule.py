@@ -18,7 +18,7 @@ from hearsay.base.errors import BadField
 from hearsay.base.names import SECOND, Nanos, NodeId
 from hearsay.base.spelling import suggest_choices
 from hearsay.histories.validation import FieldPath, parse_validation_error
-from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.custom import Custom
@@ -29,7 +29,7 @@ from hearsay.nemesis.kinds import (
     FaultSeries,
     Simultaneous,
     faults_of,
-    forms_of,
+    templates_of,
     unknown_kind_message,
     variants_of,
 )
@@ -52,7 +52,9 @@ _TARGET_KEYS: Final = frozenset({"target", "source", "dest"})
 _STEP_KEYS: Final = ("kind", "at", "when", "lasts", "every", "times")
 
 
-def read(text: str, nodes: Sequence[NodeId], catalogue: Catalogue = STOCK) -> Schedule:
+def read(
+    text: str, nodes: Sequence[NodeId], catalogue: Catalogue = SIMULATOR_CATALOGUE
+) -> Schedule:
     """Return the schedule in ``text`` for a cluster of ``nodes``.  Its faults may be in any order.
 
     Raises:
@@ -210,7 +212,7 @@ class _FaultTable:
         if name in KINDS:
             variants = ", ".join(variants_of(name))
             raise self._error("kind", f"{name} has several variants; choose one of {variants}")
-        first = forms_of(name, SAMPLE_NODES, self._catalogue.kinds)[0]
+        first = templates_of(name, SAMPLE_NODES, self._catalogue.kinds)[0]
         if name in FAULT_KINDS and isinstance(first, FaultSeries):
             single = kind_of(first.faults[0])
             raise self._error("kind", f"{name} is a series; repeat {single} with every and times")

@@ -63,7 +63,7 @@ def _check_names(system: System) -> None:
     """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
     defined = frozenset(name for _, name in _user_members(system))
     for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
-        if _is_surely_setting(name):
+        if _is_setting_name(name):
             raise ValueError(f"{type(system).__name__}.{name} would be ignored; {_GROUPED[name]}")
     for owner, name in _user_members(system):
         if (advice := _advice(system, owner, name, defined)) is not None:
@@ -82,13 +82,13 @@ def _advice(system: System, owner: type, name: str, defined: frozenset[str]) -> 
         return order if first is base else None
     if (intended := _closest_member(name, defined)) is None:
         return None
-    is_certain = intended in _GROUPED and _is_surely_setting(name)
+    is_certain = intended in _GROUPED and _is_setting_name(name)
     if not is_certain and (name in options_of(system) or _is_used(system, name)):
         return None
     return _GROUPED.get(intended, f"did you mean {intended}?")
 
 
-def _is_surely_setting(name: str) -> bool:
+def _is_setting_name(name: str) -> bool:
     """Return false for plain words, such as ``events``, which a user may mean otherwise."""
     return "_" in name or name == "refusals"
 

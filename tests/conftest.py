@@ -42,7 +42,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 use_jit_cache()
 relax_gc()
 
-ASKED_FOR = ("browser", "deep", "deterministic")
+OPT_IN_MARKERS = ("browser", "deep", "deterministic")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -66,17 +66,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not even import the browser's tests unasked: Playwright may not be installed."""
-    is_unasked = "browser" not in config.option.markexpr
-    return (is_unasked and collection_path.name == "test_in_browser.py") or None
+    is_deselected = "browser" not in config.option.markexpr
+    return (is_deselected and collection_path.name == "test_in_browser.py") or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out tests whose marker is in ``ASKED_FOR``, unless ``-m`` names it (``-m deep``)."""
+    """Deselect tests with a marker in ``OPT_IN_MARKERS``, unless ``-m`` names it (``-m deep``)."""
     for item in items:
         if {"histories", "depth"} & set(getattr(item, "fixturenames", ())):
             item.add_marker("hypothesis")
-    unasked = [marker for marker in ASKED_FOR if marker not in config.option.markexpr]
-    unwanted = [item for item in items if any(map(item.get_closest_marker, unasked))]
+    deselected = [marker for marker in OPT_IN_MARKERS if marker not in config.option.markexpr]
+    unwanted = [item for item in items if any(map(item.get_closest_marker, deselected))]
     if unwanted:
         config.hook.pytest_deselected(items=unwanted)
         items[:] = [item for item in items if item not in unwanted]

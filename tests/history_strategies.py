@@ -247,7 +247,7 @@ class _Span(NamedTuple):
     lost: bool
 
 
-class _Drawn(NamedTuple):
+class _Sampled(NamedTuple):
     worker: int
     pause: int
     length: int
@@ -257,23 +257,23 @@ class _Drawn(NamedTuple):
 @cache
 def _spans(*, ops_max: int, processes_max: int) -> st.SearchStrategy[list[_Span]]:
     """Draw the intervals of operations, sorted by start.  They shrink to fewer, sequential ones."""
-    drawn = st.builds(
-        _Drawn,
+    sampled = st.builds(
+        _Sampled,
         st.integers(0, processes_max - 1),
         st.integers(0, 3),
         st.integers(0, 9),
         st.sampled_from((False, False, False, False, True)),
     )
-    return st.lists(drawn, max_size=ops_max).map(
+    return st.lists(sampled, max_size=ops_max).map(
         lambda each: _arranged(each, processes_max=processes_max)
     )
 
 
-def _arranged(drawn: Sequence[_Drawn], *, processes_max: int) -> list[_Span]:
+def _arranged(sampled: Sequence[_Sampled], *, processes_max: int) -> list[_Span]:
     process = list(range(processes_max))
     free = [0] * processes_max
     spans, now = [], 0
-    for worker, pause, length, lost in drawn:
+    for worker, pause, length, lost in sampled:
         now = max(now + pause, free[worker])
         spans.append(_Span(process[worker], now, now + length, lost))
         free[worker] = now + length + 1

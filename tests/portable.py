@@ -47,7 +47,7 @@ git clone -q . ../clone
 """
 
 
-class Stranger:
+class UnprivilegedUser:
     """The user "nobody" if we are root, or else we ourselves; in ``folder``, without a home."""
 
     def __init__(self, folder: Path) -> None:
@@ -74,34 +74,34 @@ def main() -> None:
     with TemporaryDirectory(prefix="hearsay-portable-", dir="/tmp") as name:
         folder = Path(name)
         folder.chmod(0o755)
-        stranger = Stranger(folder / "stranger")
-        hearsay, wheels = _install(stranger, build_archives(folder), folder)
+        user = UnprivilegedUser(folder / "stranger")
+        hearsay, wheels = _install(user, build_archives(folder), folder)
         for source in map(ROOT.joinpath, ("histories/corpus", "docs/store", "examples")):
-            _run("chmod", "-R", "a+rX", shutil.copytree(source, stranger.folder / source.name))
+            _run("chmod", "-R", "a+rX", shutil.copytree(source, user.folder / source.name))
         for command, code in COMMANDS:
-            stranger.run(hearsay, *shlex.split(command), code=code)
-        _try_nightly(stranger, hearsay, wheels)
-        _lint_workflows(folder, stranger.folder / "clone", ROOT)
+            user.run(hearsay, *shlex.split(command), code=code)
+        _try_nightly(user, hearsay, wheels)
+        _lint_workflows(folder, user.folder / "clone", ROOT)
 
 
-def _install(stranger: Stranger, wheel: Path, folder: Path) -> tuple[Path, Path]:
+def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, Path]:
     """Install ``wheel`` read-only under the first Python that works.
 
     Return the path of the program ``hearsay``, and a folder with the wheels that it and nox need.
     """
     for number, python in enumerate(_pythons(folder)):
-        venv, wheels = stranger.folder / f"venv-{number}", folder / f"wheels-{number}"
+        venv, wheels = user.folder / f"venv-{number}", folder / f"wheels-{number}"
         pip, wanted = (venv / "bin" / "python", "-B", "-m", "pip", "-q"), f"{wheel}[postgres]"
         try:
-            stranger.run(python, "--version")
-            stranger.run(python, "-m", "venv", venv)
+            user.run(python, "--version")
+            user.run(python, "-m", "venv", venv)
             # Not by requirements.lock: its versions may have no wheels for a new Python.
             _run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, "nox")
         except (OSError, subprocess.SubprocessError):
             print(f"cannot use {python}; trying the next Python", flush=True)
             continue
-        stranger.run(*pip, "install", "--no-index", "--no-cache-dir", "-f", wheels, wanted)
-        stranger.run("chmod", "-R", "a-w", venv)
+        user.run(*pip, "install", "--no-index", "--no-cache-dir", "-f", wheels, wanted)
+        user.run("chmod", "-R", "a-w", venv)
         (wheels / wheel.name).unlink()
         return venv / "bin" / "hearsay", wheels
     sys.exit("found no Python under which an unprivileged user can install Hearsay")
@@ -131,11 +131,11 @@ def _fetch(tool: str, version: str, folder: Path) -> Path:
     return prefix / "bin" / "python"
 
 
-def _try_nightly(stranger: Stranger, hearsay: Path, wheels: Path) -> None:
+def _try_nightly(user: UnprivilegedUser, hearsay: Path, wheels: Path) -> None:
     """Set up a CI job for a server that loses all writes; run the workflow's steps in a clone."""
-    stranger.run("bash", "-ec", NEW_REPOSITORY, hearsay)
-    stranger.run(hearsay.with_name("python"), "-m", "venv", "runner")
-    runner = stranger.folder / "runner"
+    user.run("bash", "-ec", NEW_REPOSITORY, hearsay)
+    user.run(hearsay.with_name("python"), "-m", "venv", "runner")
+    runner = user.folder / "runner"
     files = {f"GITHUB_{name}": runner / name for name in ("ENV", "OUTPUT", "STEP_SUMMARY")}
     variables = {name: str(path) for name, path in files.items()} | {
         "PATH": f"{runner / 'bin'}:{os.defpath}",
@@ -146,20 +146,18 @@ def _try_nightly(stranger: Stranger, hearsay: Path, wheels: Path) -> None:
         "PIP_COMPILE": "0",
     }
     # The workflow must not change the settings of this machine.
-    stranger.run("ln", "-s", "/bin/false", runner / "bin" / "sudo")
-    stranger.run("touch", *files.values())
-    workflow = stranger.folder / "clone/.github/workflows/hearsay.yml"
+    user.run("ln", "-s", "/bin/false", runner / "bin" / "sudo")
+    user.run("touch", *files.values())
+    workflow = user.folder / "clone/.github/workflows/hearsay.yml"
     for step in yaml.safe_load(workflow.read_text())["jobs"]["nightly"]["steps"]:
         if script := step.get("run"):
             variables |= dict(it.split("=", 1) for it in files["GITHUB_ENV"].read_text().split())
-            stranger.run(
-                "bash", "-ec", script, code="-s nightly" in script, cwd="clone", **variables
-            )
+            user.run("bash", "-ec", script, code="-s nightly" in script, cwd="clone", **variables)
     assert "known-failures.toml" in files["GITHUB_STEP_SUMMARY"].read_text()
     assert "<failure" in (runner / "nightly/junit.xml").read_text()
     with tarfile.open(runner / "nightly/runs.tar.gz") as artifact:
         assert {"summary.html", "report.html"} <= {Path(it).name for it in artifact.getnames()}
-    stranger.run("bash", "-ec", "! git status --porcelain | grep runs", cwd="clone")
+    user.run("bash", "-ec", "! git status --porcelain | grep runs", cwd="clone")
 
 
 def _lint_workflows(folder: Path, *repositories: Path) -> None:

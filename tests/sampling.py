@@ -11,6 +11,6 @@ def deep_after(count: int, cases: Iterable[object]) -> list[object]:
     """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.deep``."""
     rows = (case if isinstance(case, tuple) else (case,) for case in cases)
     return [
-        pytest.param(*row, marks=[pytest.mark.deep] if place >= count else [])
-        for place, row in enumerate(rows)
+        pytest.param(*row, marks=[pytest.mark.deep] if position >= count else [])
+        for position, row in enumerate(rows)
     ]

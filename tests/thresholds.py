@@ -36,7 +36,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.check._ALL_MODELS_TXNS_MAX": (0, _NEVER),
     "checker.transactions.backend.COMPILE_STEPS_MIN": (0, _NEVER),
     "checker.transactions.polygraph.causal_order.BLOCK_BYTES": (1, _NEVER),
-    "checker.transactions.polygraph.refuter.TXNS_MAX": (0, _NEVER),
+    "checker.transactions.polygraph.refuter.REFUTER_TXNS_MAX": (0, _NEVER),
     "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
     "checker.transactions.polygraph.visibility.VECTOR_CLOCK_TXNS_MIN": (0, _NEVER),
     "histories.formats.jepsen_log._BATCH_LINES": (1, _NEVER),

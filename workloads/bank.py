@@ -99,12 +99,12 @@ class Transfers:
     """Generates an endless mix of transfers and of transactions that read all accounts."""
 
     workload: Bank
-    draws: RngState
+    rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = next_random(self.draws)
+        number, rng_state = next_random(self.rng_state)
         call: Call = _snapshot(self.workload)
         if (number >> 32) % 100 >= self.workload.snapshots_percent:
             accounts = _accounts(self.workload)
@@ -112,7 +112,7 @@ class Transfers:
             target = (source + 1 + (number >> 16) % (len(accounts) - 1)) % len(accounts)
             amount = 1 + (number >> 48) % self.workload.amount_max
             call = Transfer(STORE, accounts[source], accounts[target], amount)
-        return Invoke(context.free[0], call), Transfers(self.workload, draws)
+        return Invoke(context.free[0], call), Transfers(self.workload, rng_state)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self

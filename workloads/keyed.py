@@ -162,12 +162,12 @@ class KeyedCalls(Struct, frozen=True):
     workload: KeyedWorkload
     keys: tuple[KeyState, ...]
     next_number: int
-    draws: RngState
+    rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = next_random(self.draws)
+        number, rng_state = next_random(self.rng_state)
         start = choose_index(self.workload.key_distribution, len(self.keys), number & _LOW_32_BITS)
         at, in_flight_max = start, self.workload.concurrency_per_key_max
         while (key := self.keys[at]).in_flight >= in_flight_max:
@@ -175,7 +175,7 @@ class KeyedCalls(Struct, frozen=True):
                 return PENDING, self
         call = self.workload.call(key, context.free[0], number >> 32)
         after = KeyState(key.name, key.calls + 1, key.in_flight + 1, key.observed)
-        return Invoke(context.free[0], call), self._with(at, after, draws)
+        return Invoke(context.free[0], call), self._with(at, after, rng_state)
 
     def update(self, completion: Completion) -> Generator:
         name = completion.call.key
@@ -184,17 +184,17 @@ class KeyedCalls(Struct, frozen=True):
                 after = KeyState(
                     key.name, key.calls, key.in_flight - 1, _latest_value(completion, key)
                 )
-                return self._with(at, after, self.draws)
+                return self._with(at, after, self.rng_state)
         return self  # The key was retired while the call was in flight.
 
-    def _with(self, at: int, key: KeyState, draws: RngState) -> KeyedCalls:
+    def _with(self, at: int, key: KeyState, rng_state: RngState) -> KeyedCalls:
         next_number = self.next_number
         if key.calls == self.workload.ops_per_key:
             key = _new_key(next_number)
             next_number += 1
         keys = list(self.keys)
         keys[at] = key
-        return KeyedCalls(self.workload, tuple(keys), next_number, draws)
+        return KeyedCalls(self.workload, tuple(keys), next_number, rng_state)
 
 
 def choose_index(distribution: KeyDistribution, count: int, number: int) -> int:

@@ -87,20 +87,22 @@ class LogCalls:
     """Generates endless log reads and appends of numbered entries; ``sent`` is the last number."""
 
     workload: Log
-    draws: RngState
+    rng_state: RngState
     sent: int = 0
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        number, draws = next_random(self.draws)
+        number, rng_state = next_random(self.rng_state)
         if number % 100 < self.workload.reads_percent:
-            return Invoke(context.free[0], Read(LOG)), LogCalls(self.workload, draws, self.sent)
+            return Invoke(context.free[0], Read(LOG)), LogCalls(self.workload, rng_state, self.sent)
         if (number >> 16) % 100 < self.workload.empty_percent:
-            return Invoke(context.free[0], EMPTY_BATCH), LogCalls(self.workload, draws, self.sent)
+            return Invoke(context.free[0], EMPTY_BATCH), LogCalls(
+                self.workload, rng_state, self.sent
+            )
         last = self.sent + 1 + (number >> 32) % self.workload.batch_max
         batch = tuple(Append(LOG, entry) for entry in range(self.sent + 1, last + 1))
-        return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.workload, draws, last)
+        return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.workload, rng_state, last)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self

@@ -58,13 +58,13 @@ class MiniCalls:
 
     workload: Mini
     keys: tuple[tuple[int, int], ...]
-    draws: RngState
+    rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         keys = list(self.keys)
-        number, draws = next_random(self.draws)
+        number, rng_state = next_random(self.rng_state)
         first = number % len(keys)
         other = (first + 1 + (number >> 16) % (len(keys) - 1)) % len(keys)
         reads: list[MicroOp] = []
@@ -72,12 +72,12 @@ class MiniCalls:
         for at in (first, other) if (number >> 32) % 2 else (first,):
             key, written = keys[at]
             reads.append(Read(f"k{key}"))
-            chance, draws = next_random(draws)
+            chance, rng_state = next_random(rng_state)
             if chance % 100 < self.workload.writes_percent:
                 writes.append(Write(f"k{key}", written + 1))
                 full = written + 1 == self.workload.writes_per_key
                 keys[at] = (key + len(keys), 0) if full else (key, written + 1)
-        after = MiniCalls(self.workload, tuple(keys), draws)
+        after = MiniCalls(self.workload, tuple(keys), rng_state)
         return Invoke(context.free[0], Txn(STORE, (*reads, *writes))), after
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.

@@ -44,7 +44,7 @@ class SequentialCalls:
     """
 
     workload: Sequential
-    draws: RngState
+    rng_state: RngState
     by_worker: tuple[tuple[int, GroupProgress], ...] = ()
     groups: int = 0
 
@@ -52,8 +52,8 @@ class SequentialCalls:
         if not context.free:
             return PENDING, self
         process = context.free[0]
-        number, draws = next_random(self.draws)
-        after = replace(self, draws=draws)
+        number, rng_state = next_random(self.rng_state)
+        after = replace(self, rng_state=rng_state)
         if self.groups and number % 100 < self.workload.reads_percent:
             latest = self.groups - 1 - (number >> 32) % min(self.groups, 2 * context.concurrency)
             return Invoke(process, _reverse_read(latest, self.workload.registers)), after

@@ -42,14 +42,14 @@ class Shape:
 
     Attributes:
         form: How the answer is written, as it stands in ``Ok(form)``.
-        meaning: What it holds.
+        description: What it holds.
         fits: Takes the answer, with lists as tuples, and returns whether it has this shape.
             If it raises, it has not.
         may_lack: True if ``Ok()`` is an answer, too.
     """
 
     form: str
-    meaning: str
+    description: str
     fits: Callable[[Any], bool]
     may_lack: bool = False
 
@@ -199,4 +199,4 @@ def _describe(shape: Shape | None, template: str, empty_form: str) -> str:
     if shape is None:
         return empty_form
     form = template.format(shape.form) + (f" or {empty_form}" if shape.may_lack else "")
-    return f"{form}: {shape.meaning}" if shape.meaning else form
+    return f"{form}: {shape.description}" if shape.description else form

@@ -97,17 +97,17 @@ class TxnCalls:
     workload: TxnWorkload
     keys: tuple[tuple[str, int], ...]
     next_number: int
-    draws: RngState
+    rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
         keys = list(self.keys)
         next_number = self.next_number
-        length, draws = next_random(self.draws)
+        length, rng_state = next_random(self.rng_state)
         steps: list[MicroOp] = []
         for _ in range(1 + length % self.workload.micro_max):
-            number, draws = next_random(draws)
+            number, rng_state = next_random(rng_state)
             at = choose_index(self.workload.key_distribution, len(keys), number & _LOW_32_BITS)
             key, writes = keys[at]
             if (number >> 32) % 100 < self.workload.reads_percent:
@@ -120,7 +120,7 @@ class TxnCalls:
                 next_number += 1
         if (length >> 32) % 100 < self.workload.abort_percent:
             steps.append(Append(ABORT_KEY, length >> 1))  # Stores hold signed 64-bit integers.
-        after = TxnCalls(self.workload, tuple(keys), next_number, draws)
+        after = TxnCalls(self.workload, tuple(keys), next_number, rng_state)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.

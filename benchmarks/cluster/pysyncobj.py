@@ -50,7 +50,7 @@ class PySyncObjCluster:
         async with asyncio.timeout(START_TIMEOUT_S):
             while self._leader is None:
                 for process in self._processes:
-                    if (await _ask(process, {"do": "status"}))["leads"]:
+                    if (await _request(process, {"do": "status"}))["leads"]:
                         self._leader = process
                 await pause(0.1)
 
@@ -62,7 +62,7 @@ class PySyncObjCluster:
             "writes_max": limit.writes_max,
             "seconds_max": limit.seconds_max,
         }
-        message = await _ask(self._leader, request)
+        message = await _request(self._leader, request)
         if message["failed"]:
             raise WriteFailed(f"{self.name}: {message['failed']} writes failed")
         return Round(message["elapsed_ns"], tuple(message["latencies_ns"]))
@@ -89,7 +89,7 @@ class PySyncObjCluster:
             )
 
 
-async def _ask(process: asyncio.subprocess.Process, request: dict[str, Any]) -> dict[str, Any]:
+async def _request(process: asyncio.subprocess.Process, request: dict[str, Any]) -> dict[str, Any]:
     assert process.stdin is not None
     assert process.stdout is not None
     process.stdin.write(json.dumps(request).encode() + b"\n")

@@ -79,7 +79,7 @@ def main() -> None:
     address, *others = sys.argv[3:]
     store = Store(address, others, Path(sys.argv[1]), batch=sys.argv[2] == "batch")
     for line in sys.stdin:
-        _say(_answer(store, json.loads(line)))
+        _send(_answer(store, json.loads(line)))
     store.destroy()
 
 
@@ -97,7 +97,7 @@ def _answer(store: Store, request: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _say(reply: dict[str, Any]) -> None:
+def _send(reply: dict[str, Any]) -> None:
     sys.stdout.write(json.dumps(reply) + "\n")
     sys.stdout.flush()
 

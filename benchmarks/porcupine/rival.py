@@ -79,11 +79,11 @@ class Porcupine:
     """A running Porcupine process that has loaded one history; its CPU and memory are limited."""
 
     def __init__(
-        self, process: subprocess.Popen[str], asks: IO[str], answers: IO[str], limit: float
+        self, process: subprocess.Popen[str], requests: IO[str], answers: IO[str], limit: float
     ) -> None:
         self._process = process
         self._limit = limit
-        self._asks = asks
+        self._asks = requests
         self._answers = answers
 
     def check(self) -> Timed | str:
@@ -140,8 +140,8 @@ def _lines(history: History) -> Iterator[str]:
                 returned, found = str(op.completed), _word(*(values or (None,)))
             case _:
                 assert_never(op.outcome)
-        words = (*_asked(op.call), found, str(op.process), str(op.invoked), returned)
-        yield " ".join((*words, _word(op.call.key))) + "\n"
+        args = (*_asked(op.call), found, str(op.process), str(op.invoked), returned)
+        yield " ".join((*args, _word(op.call.key))) + "\n"
 
 
 def _asked(call: Call) -> tuple[str, str, str]:

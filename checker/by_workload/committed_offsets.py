@@ -172,7 +172,7 @@ def _check_regression(
             later = [higher.op] if is_commit else log.origins(higher)
             # An earlier answer that stems from no commit meant "none yet".
             if later and all(_is_before(old, new) for old in lower for new in later):
-                kind, verb = _LOST if is_commit else _WENT_BACK
+                kind, verb = _LOST if is_commit else _NONMONOTONIC
                 shown = "nothing" if answer.offset < 0 else answer.offset
                 text = (
                     f"{_describe_listing(log, answer.op, shown)}"
@@ -184,7 +184,7 @@ def _check_regression(
 
 
 _LOST: Final = "lost-commit", "acknowledged a commit of offset"
-_WENT_BACK: Final = "nonmonotonic-commit", "already listed offset"
+_NONMONOTONIC: Final = "nonmonotonic-commit", "already listed offset"
 
 
 def _is_before(old: Op, new: Op) -> bool:

@@ -89,14 +89,14 @@ class TotalQueueChecker:
                 if (violation := _check_origin(key, element)) is not None:
                     found.append(violation)
                 elif taken > attempts and self.exactly_once:
-                    put, came_out = format_times(attempts), format_times(taken)
-                    text = f"was put into {{queue}} {put}, but came out {came_out}"
+                    put, dequeued = format_times(attempts), format_times(taken)
+                    text = f"was put into {{queue}} {put}, but came out {dequeued}"
                     found.append(_anomaly("duplicated-element", key, element, text))
                 elif element.missing and has_ok_dequeue and missing > unknown_dequeues:
-                    came_out = f"came out only {format_times(taken)}" if taken else "never came out"
+                    dequeued = f"came out only {format_times(taken)}" if taken else "never came out"
                     text = (
                         f"was put into {{queue}} {format_times(element.acknowledged)},"
-                        f" but {came_out}"
+                        f" but {dequeued}"
                     )
                     found.append(_anomaly("lost-element", key, element, text))
         unseen = tally.left_out.get(_UNDRAINED, 0)

@@ -85,14 +85,16 @@ class Ambiguity:
                 rest.append((i, self._available(i, used)[0]))
                 used.add(rest[-1][1])
 
-        def guessed(count: int) -> Decisions:
+        def with_decisions(count: int) -> Decisions:
             return {**decided, **dict(rest[:count])}
 
-        if is_valid(guessed(len(rest))):
-            return guessed(len(rest))
+        if is_valid(with_decisions(len(rest))):
+            return with_decisions(len(rest))
         if not rest or not is_valid(decided):
             return None
-        i, _ = rest[bisect_left(range(1, len(rest)), True, key=lambda n: not is_valid(guessed(n)))]
+        i, _ = rest[
+            bisect_left(range(1, len(rest)), True, key=lambda n: not is_valid(with_decisions(n)))
+        ]
         for writer in self._available(i, set(decided.values())):
             if (found := self.search(is_valid, {**decided, i: writer})) is not None:
                 return found

@@ -331,7 +331,7 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
     yield from reads.own_writes_missed()
     yield from reads.for_flag(FUTURE, reads.explain_future)
     yield from reads.for_flag(INCOMPATIBLE, reads.explain_incompatible)
-    yield from reads.for_flag(MISORDERED, reads.explain_disordered)
+    yield from reads.for_flag(MISORDERED, reads.explain_out_of_order)
     yield from reads.duplicates()
     yield from _dirty_updates(inferred, describer)
     yield from _lost_updates(inferred, describer)
@@ -483,7 +483,7 @@ class _ReadFindings:
             f" {self._describer.value(two)}",
         )
 
-    def explain_disordered(self, m: int) -> Finding:
+    def explain_out_of_order(self, m: int) -> Finding:
         key = int(self._columns.key[m])
         row = self._row(m)
         own = self._describer.writes(row, key)

@@ -210,8 +210,8 @@ def analyze(
     with suppress(TimeoutError):
         if (found := ambiguity.search(holds, {})) is not None:
             # Another choice of writers may satisfy the stronger models that this one breaks.
-            guessed = _analyze_once(ambiguity.resolve(found), kind, models, budget, assumed)
-            return replace(guessed, kinds=result.kinds, ruled_out=result.ruled_out)
+            decided = _analyze_once(ambiguity.resolve(found), kind, models, budget, assumed)
+            return replace(decided, kinds=result.kinds, ruled_out=result.ruled_out)
         always_ruled_out = frozenset.intersection(
             *(frozenset(ruled_out) for ruled_out, _ in broken)
         )

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import IntEnum
 
-# Exit codes, shared by all commands that report a verdict.
-
 
 class ExitCode(IntEnum):
     VALID = 0

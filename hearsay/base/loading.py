@@ -95,7 +95,7 @@ def instance_of(given: object, kind: type[Kind], option: str) -> Kind | None:
     return given if isinstance(given, kind) else None
 
 
-def register_object(value: object, kind: type, option: str) -> str | None:
+def import_path_of(value: object, kind: type, option: str) -> str | None:
     """Return the text for an option that a program gave as a text, a path, a class or an instance.
 
     Options, ``run.json`` and commands hold only texts.  An object is named "FILE.py:NAME" after a

@@ -348,7 +348,7 @@ def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue
     """Return why ``system`` need not survive ``kind``; "" if it must."""
     name = type(system).__name__
     nodes = node_names(options)
-    faults = faults_of(catalogue.forms(kind, nodes))
+    faults = faults_of(catalogue.templates(kind, nodes))
     if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"
     for fault in faults:

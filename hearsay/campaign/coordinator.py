@@ -159,21 +159,21 @@ class Coordinator:
         self.spec = record.spec
         self.tasks = list(tasks_of(record.spec, record.first_fresh, record.choices))
         """The planned runs; those that have begun have the sizes that they got."""
-        self.findings = directory.read_findings()
+        self.results = directory.read_findings()
         self._directory = directory
         self._workers = workers
         self._watcher = watcher
         self._clock = RunClock()
-        last_s = max((result.at for result in self.findings.by_task.values()), default=0.0)
-        self._prior_elapsed_s = max(last_s, self.findings.seconds / workers.count)
+        last_s = max((result.at for result in self.results.by_task.values()), default=0.0)
+        self._prior_elapsed_s = max(last_s, self.results.seconds / workers.count)
         self._overheads_s: list[float] = []
         """The seconds that each random run took beyond what was expected."""
         self._end_reason = EndReason.COMPLETE
-        self._failure_count = sum(result.has_failed for result in self.findings.by_task.values())
+        self._failure_count = sum(result.has_failed for result in self.results.by_task.values())
         self._urgent_signatures: set[str] = set()
         self._required = required_tasks(self.tasks)
-        self._startup = StartupTracker(self.tasks, self.findings)
-        self._started = set(self.findings.by_task)
+        self._startup = StartupTracker(self.tasks, self.results)
+        self._started = set(self.results.by_task)
         self._waiting = self._runnable_tasks()
         self._slowest_s = {True: 0.0, False: 0.0}
         """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
@@ -181,7 +181,7 @@ class Coordinator:
         self._durations: dict[int, dict[str, float]] = {}
         self._failover_attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
         """The faults on a leader so far, by ``Task.configuration``."""
-        for result in self.findings.by_task.values():
+        for result in self.results.by_task.values():
             self.tasks[result.task] = _with_durations(self.tasks[result.task], result.sizes)
             self._update_estimates(result)
 
@@ -195,7 +195,7 @@ class Coordinator:
         """Return whether all results so far are of random runs that could not be made."""
         return all(
             result.verdict == "environment" and self.tasks[result.task].is_random
-            for result in self.findings.by_task.values()
+            for result in self.results.by_task.values()
         )
 
     def run(self) -> EndReason:
@@ -214,7 +214,7 @@ class Coordinator:
         except KeyboardInterrupt:
             return EndReason.INTERRUPTED
         except _OutOfTime:
-            pending = pending_tasks(planned_tasks(self.tasks, self.findings), self.findings)
+            pending = pending_tasks(planned_tasks(self.tasks, self.results), self.results)
             return EndReason.BUDGET_SPENT if pending else self._end_reason
         return self._end_reason
 
@@ -226,13 +226,13 @@ class Coordinator:
         limit_s = self.spec.budget.seconds or math.inf
         if (
             self.elapsed_s > OVERRUN_FACTOR * limit_s
-            and self._started <= self.findings.by_task.keys()
+            and self._started <= self.results.by_task.keys()
         ):
             raise _OutOfTime
 
     def _run_tasks(self) -> None:
         self._waiting = self._runnable_tasks()
-        total = sum(not task.is_probe for task in pending_tasks(self.tasks, self.findings))
+        total = sum(not task.is_probe for task in pending_tasks(self.tasks, self.results))
         self._run_phase("running", _PollingIterator(self._next_job), total)
 
     def _next_job(self) -> Job | None:
@@ -246,7 +246,7 @@ class Coordinator:
         return RunJob(task=task, seconds_left=None if limit_s is None else limit_s - self.elapsed_s)
 
     def groups(self) -> list[Group]:
-        return group_findings(self.findings)
+        return group_findings(self.results)
 
     def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
         self._watcher.on_phase(phase, total)
@@ -259,7 +259,7 @@ class Coordinator:
                 )
                 if self._is_redundant_known(record):  # ``delete_orphan_runs`` deletes it.
                     record = msgspec.structs.replace(record, run="")
-            if self.findings.add(record):
+            if self.results.add(record):
                 self._directory.append(record)
                 self._update_estimates(record)
                 if isinstance(record, TaskResult) and record.has_failed:
@@ -280,7 +280,7 @@ class Coordinator:
         if new.verdict != KNOWN or self.spec.keep == "all":
             return False
         return (
-            sum(result.known == new.known for result in self.findings.by_task.values())
+            sum(result.known == new.known for result in self.results.by_task.values())
             >= KNOWN_RUNS_KEPT_MAX
         )
 
@@ -295,7 +295,7 @@ class Coordinator:
             self._slowest_s[is_live] = max(self._slowest_s[is_live], record.seconds)
 
     def _canary_jobs(self) -> list[Job]:
-        if self.spec.canary == NO_CANARY or self.findings.canary is not None:
+        if self.spec.canary == NO_CANARY or self.results.canary is not None:
             return []
         return [CanaryJob(bug=self.spec.canary)]
 
@@ -413,10 +413,10 @@ class Coordinator:
     def _failures(self) -> CampaignResults:
         """Return the first hundred invalid runs: enough to estimate the number of causes."""
         failing = {
-            n: result for n, result in self.findings.by_task.items() if result.verdict == "invalid"
+            n: result for n, result in self.results.by_task.items() if result.verdict == "invalid"
         }
         return CampaignResults(
-            by_task=dict(list(failing.items())[:100]), shrunk=self.findings.shrunk
+            by_task=dict(list(failing.items())[:100]), shrunk=self.results.shrunk
         )
 
     def _expected_s(self, job: Job) -> float:
@@ -450,8 +450,8 @@ class _PollingIterator:
         return job
 
 
-def delete_orphan_runs(store: Path, campaign: str, findings: CampaignResults) -> int:
-    """Delete the stored runs of a campaign that ``findings`` does not mention; return how many.
+def delete_orphan_runs(store: Path, campaign: str, results: CampaignResults) -> int:
+    """Delete the stored runs of a campaign that ``results`` does not mention; return how many.
 
     These runs were interrupted, are duplicates, or repeat a known failure.  Call this only when no
     worker is running.
@@ -459,7 +459,7 @@ def delete_orphan_runs(store: Path, campaign: str, findings: CampaignResults) ->
     with closing(RunIndex(store)) as index:
         index.refresh()
         found = index.search(RunFilter(campaign=campaign))
-    orphans = [run.name for run in found if run.name not in findings.run_names]
+    orphans = [run.name for run in found if run.name not in results.run_names]
     for name in orphans:
         RunStore(store).delete(RunDirectory(store / name))
     return len(orphans)

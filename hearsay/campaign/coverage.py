@@ -41,21 +41,21 @@ class Coverage(Struct, frozen=True, kw_only=True):
 
 
 def coverage_of(
-    all_choices: Sequence[Choices], tasks: Sequence[Task], findings: CampaignResults
+    all_choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[Coverage]:
     """Yield the coverage of each system among a campaign's ``Choices``."""
     by_system: dict[str | None, dict[int, Choices]] = {}
     for number, choices in enumerate(all_choices):
         by_system.setdefault(choices.fixed.get("system"), {})[number] = choices
-    return (_coverage(numbered, tasks, findings) for numbered in by_system.values())
+    return (_coverage(numbered, tasks, results) for numbered in by_system.values())
 
 
 def _coverage(
-    numbered: Mapping[int, Choices], tasks: Sequence[Task], findings: CampaignResults
+    numbered: Mapping[int, Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Coverage:
-    startup = StartupTracker(tasks, findings)
+    startup = StartupTracker(tasks, results)
     all_choices = list(numbered.values())
-    runs = [(tasks[result.task], result) for result in findings.by_task.values()]
+    runs = [(tasks[result.task], result) for result in results.by_task.values()]
     system_runs = [
         (it, task, result)
         for n, it in numbered.items()

@@ -45,16 +45,16 @@ class Group:
         return sum(self.signature in one.found for one in self.reruns)
 
 
-def group_findings(findings: CampaignResults) -> list[Group]:
+def group_findings(results: CampaignResults) -> list[Group]:
     """Group all failed runs: proven violations first, then shrunk ones, then the largest groups."""
     groups: dict[str, Group] = {}
-    failures = [result for result in findings.by_task.values() if result.has_failed]
-    for failure in sorted(failures, key=lambda result: _shrink_priority(result, findings)):
+    failures = [result for result in results.by_task.values() if result.has_failed]
+    for failure in sorted(failures, key=lambda result: _shrink_priority(result, results)):
         signature = signature_of(failure)
-        new = Group(signature=signature, shrunk=findings.shrunk.get(failure.task))
+        new = Group(signature=signature, shrunk=results.shrunk.get(failure.task))
         group = groups.setdefault(signature, new)
         group.members.append(failure)
-        group.reruns += findings.reruns.get(failure.task, [])
+        group.reruns += results.reruns.get(failure.task, [])
     return sorted(
         groups.values(),
         key=lambda it: (
@@ -104,6 +104,6 @@ def signature_of(failure: TaskResult) -> str:
     return f"{failure.verdict}: {normalize_line(failure.cause)}"
 
 
-def _shrink_priority(failure: TaskResult, findings: CampaignResults) -> tuple[bool, int, int]:
+def _shrink_priority(failure: TaskResult, results: CampaignResults) -> tuple[bool, int, int]:
     """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
-    return failure.task not in findings.shrunk, len(failure.faults), failure.task
+    return failure.task not in results.shrunk, len(failure.faults), failure.task

@@ -17,7 +17,7 @@ from hearsay.report.wording import printable
 _TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "error"}
 
 
-def junit(summary: Summary, tasks: Sequence[Task], findings: CampaignResults) -> bytes:
+def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> bytes:
     """Return the results of a campaign as the contents of a JUnit file.
 
     Runs without a verdict are errors, so that nobody mistakes them for passed tests. Known
@@ -27,11 +27,11 @@ def junit(summary: Summary, tasks: Sequence[Task], findings: CampaignResults) ->
     cases = [
         _test_case(summary, it, result)
         for it in tasks
-        if (result := findings.by_task.get(it.number))
+        if (result := results.by_task.get(it.number))
     ]
     # Otherwise a campaign that made too few runs, or missed its canary, would look green.
     if summary.exit_code and not any(
-        result.verdict in _TAGS for result in findings.by_task.values()
+        result.verdict in _TAGS for result in results.by_task.values()
     ):
         cases.append(
             _error_case(f"{wording.headline(summary)} {wording.describe_end_reason(summary)}")

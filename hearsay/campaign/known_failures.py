@@ -16,9 +16,9 @@ from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,
-    forms_of,
     is_default_variant,
     names_in,
+    templates_of,
     unknown_kind_message,
     without_variant,
 )
@@ -153,7 +153,9 @@ def format_known_entries(failures: Iterable[tuple[str, Task, Collection[str]]]) 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
     """Yield the names of an injected ``fault``, in a run that was ``requested`` for these kinds."""
-    kinds = {it for it in FAULT_KINDS if fault in names_in(forms_of(it, SAMPLE_NODES, FAULT_KINDS))}
+    kinds = {
+        it for it in FAULT_KINDS if fault in names_in(templates_of(it, SAMPLE_NODES, FAULT_KINDS))
+    }
     yield fault
     yield from (it for it in kinds if it == without_variant(fault) or is_default_variant(it))
     # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.

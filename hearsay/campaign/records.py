@@ -316,21 +316,21 @@ class CampaignDirectory:
             raise BadInput(
                 f"{self.records}: is a link; leave out --resume to start the campaign anew"
             )
-        findings = CampaignResults()
+        results = CampaignResults()
         try:
             data = self.records.read_bytes()
         except FileNotFoundError:
-            return findings
+            return results
         complete_bytes = data.rfind(b"\n") + 1
         if complete_bytes < len(data):
             os.truncate(self.records, complete_bytes)
         decoder = msgspec.json.Decoder(Record)
         for number, line in enumerate(data[:complete_bytes].splitlines(), start=1):
             try:
-                findings.add(decoder.decode(line))
+                results.add(decoder.decode(line))
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 raise BadInput(f"{self.records}:{number}: {error}") from error
-        return findings
+        return results
 
     def append(self, record: Record) -> None:
         """Write a record and sync it to disk; raise ``EnvironmentFailure`` if that fails."""
@@ -359,6 +359,6 @@ def read_campaign(path: Path) -> CampaignRecord:
     return read_json(path / "campaign.json", CampaignRecord, SCHEMA_VERSION)
 
 
-def pending_tasks(tasks: Iterable[Task], findings: CampaignResults) -> list[Task]:
+def pending_tasks(tasks: Iterable[Task], results: CampaignResults) -> list[Task]:
     """Return the planned runs that have no result yet, in the order given."""
-    return [task for task in tasks if task.number not in findings.by_task]
+    return [task for task in tasks if task.number not in results.by_task]

@@ -22,8 +22,8 @@ from msgspec import Struct
 
 from hearsay.base.names import MS
 from hearsay.nemesis.kinds import FAULT_KINDS, is_default_variant, variants_of, without_variant
-from hearsay.nemesis.plan import Pace
-from hearsay.planning.faults import FAULT_MARGIN_S, read_fault_time
+from hearsay.nemesis.plan import FaultTiming
+from hearsay.planning.faults import FAULT_MARGIN_S, parse_fault_time
 
 OptionValue: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""
@@ -45,7 +45,7 @@ MACHINE_PREFIX: Final = "machine "
 DEFAULT: Final = "(default)"
 """The value of a setting that is left as it is."""
 NO_FAULTS: Final = "none"
-LONG_TIMEOUT_MS: Final = Pace().duration_max_ns // MS + 3000
+LONG_TIMEOUT_MS: Final = FaultTiming().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
 
 _RUN_DURATIONS_S: Final = (18, 18, 26, 18, 26, 45)
@@ -189,7 +189,7 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
         elif (name, text) not in _SERIAL.items():
             scalars[name] = True if name == AT_EVENTS else int(text)
     if fault_time := fixed.get("fault_time"):
-        needed_s = math.ceil(read_fault_time(fault_time)[1] + FAULT_MARGIN_S)
+        needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
         scalars[TIME] = max(scalars.get(TIME, 0), needed_s)
     return {**scalars, **fixed, **{name: pairs or None for name, pairs in lists.items()}}
 

@@ -24,7 +24,7 @@ from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
 from hearsay.histories.validation import FieldPath
 from hearsay.planning.defaults import with_defaults
-from hearsay.planning.faults import read_fault_time
+from hearsay.planning.faults import parse_fault_time
 from hearsay.planning.system_file import load_system
 from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
@@ -209,7 +209,7 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
     for fault_time in filter(
         None, (raw_options.get("fault_time") for raw_options in raw_run_options(spec))
     ):
-        if read_fault_time(fault_time)[1] >= limit_s:
+        if parse_fault_time(fault_time)[1] >= limit_s:
             reason = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
             raise BadOption("--fault-time", reason)
     return tuple(

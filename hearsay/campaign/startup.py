@@ -16,12 +16,12 @@ _ProbeKey: TypeAlias = tuple[int | None, OptionValue | None]
 class StartupTracker:
     """Tracks which runs could start.  A value is a *suspect* if no run that had it could."""
 
-    def __init__(self, tasks: Sequence[Task], findings: CampaignResults) -> None:
-        self._findings = findings
+    def __init__(self, tasks: Sequence[Task], results: CampaignResults) -> None:
+        self._findings = results
         self._probes = {_probe_keys(task)[-1]: task for task in tasks if task.is_probe}
         self._started: set[_ProbeKey] = set()
         self._failed: dict[_ProbeKey, None] = {}
-        for result in findings.by_task.values():
+        for result in results.by_task.values():
             self.record(tasks[result.task], result)
 
     def record(self, task: Task, result: TaskResult) -> None:

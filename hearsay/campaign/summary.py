@@ -217,7 +217,7 @@ def summarize(
     campaign: str,
     record: CampaignRecord,
     tasks: Sequence[Task],
-    findings: CampaignResults,
+    results: CampaignResults,
     groups: Iterable[Group],
     *,
     end_reason: EndReason,
@@ -229,11 +229,11 @@ def summarize(
 
     ``tests`` is the result of ``write_tests``.
     """
-    canary = findings.canary
-    table = _table(planned_tasks(tasks, findings), findings)
-    reasons = tuple(_inconclusive_reasons(record, tasks, findings, end_reason, table))
-    code = _exit_code(findings, reasons)
-    runs = findings.by_task.values()
+    canary = results.canary
+    table = _table(planned_tasks(tasks, results), results)
+    reasons = tuple(_inconclusive_reasons(record, tasks, results, end_reason, table))
+    code = _exit_code(results, reasons)
+    runs = results.by_task.values()
     counts = _verdict_counts(runs)
     return Summary(
         campaign=campaign,
@@ -247,7 +247,7 @@ def summarize(
         ending=end_reason,
         verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _VERDICT_BY_EXIT_CODE[code],
         exit_code=code,
-        tasks=len(planned_tasks(tasks, findings)),
+        tasks=len(planned_tasks(tasks, results)),
         counts=counts,
         faults=_fault_counts(result for result in runs if tasks[result.task].live),
         simulated_faults=_fault_counts(result for result in runs if not tasks[result.task].live),
@@ -266,56 +266,56 @@ def summarize(
         groups=tuple(_summarize_group(group, tasks, tests or {}) for group in groups),
         table=table,
         seed=first_seed(record.spec, record.first_fresh),
-        coverage=tuple(coverage_of(record.choices, tasks, findings)),
+        coverage=tuple(coverage_of(record.choices, tasks, results)),
         known_file=record.spec.known,
-        known=tuple(_known_summaries(record, findings)),
+        known=tuple(_known_summaries(record, results)),
     )
 
 
-def planned_tasks(tasks: Sequence[Task], findings: CampaignResults) -> list[Task]:
+def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
     """Return the tasks that were made, or that should have been."""
     required = required_tasks(tasks)
     return [
         task
         for task in tasks
-        if not task.is_extra or task.number in findings.by_task or task.number in required
+        if not task.is_extra or task.number in results.by_task or task.number in required
     ]
 
 
-def _exit_code(findings: CampaignResults, reasons: Iterable[InconclusiveReason]) -> ExitCode:
+def _exit_code(results: CampaignResults, reasons: Iterable[InconclusiveReason]) -> ExitCode:
     """Return the campaign's exit code: the worst of its doubts, and of the runs not tolerated."""
     codes = [
         EXIT_CODES[result.verdict]
-        for result in findings.by_task.values()
+        for result in results.by_task.values()
         if result.verdict in EXIT_CODES
     ]
-    codes += [ExitCode.VALID for result in findings.by_task.values() if result.verdict == KNOWN]
+    codes += [ExitCode.VALID for result in results.by_task.values() if result.verdict == KNOWN]
     return worst((*codes, *(RULES[reason.cause].exit_code for reason in reasons)))
 
 
 def _inconclusive_reasons(
     record: CampaignRecord,
     tasks: Sequence[Task],
-    findings: CampaignResults,
+    results: CampaignResults,
     end_reason: EndReason,
     table: Sequence[SummaryRow],
 ) -> Iterator[InconclusiveReason]:
     if end_reason is EndReason.INTERRUPTED:
         yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
-    yield from _missing_failovers(record.choices, tasks, findings)
+    yield from _missing_failovers(record.choices, tasks, results)
     gaps = _coverage_gaps(table, record.spec.no_effect_percent)
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
-    canary = findings.canary
+    canary = results.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
         yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
 
 
 def _missing_failovers(
-    choices: Sequence[Choices], tasks: Sequence[Task], findings: CampaignResults
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[InconclusiveReason]:
     attempts: dict[str, list[FailoverAttempt]] = {}
-    for result in findings.by_task.values():
+    for result in results.by_task.values():
         if result.impact is not None:
             task = tasks[result.task]
             # The few runs of one pool may have hit the leader only briefly; pools count together.
@@ -377,9 +377,9 @@ def _fault_counts(runs: Iterable[TaskResult]) -> dict[str, int]:
     return Counter(sorted(kind for result in runs for kind in result.faults))
 
 
-def _known_summaries(record: CampaignRecord, findings: CampaignResults) -> Iterator[KnownSummary]:
+def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterator[KnownSummary]:
     for number, entry in enumerate(record.known):
-        runs = [result for result in findings.by_task.values() if number in result.known]
+        runs = [result for result in results.by_task.values() if number in result.known]
         yield KnownSummary(
             signature=entry.signature,
             conditions=entry.conditions,
@@ -449,11 +449,11 @@ def _failed_run(result: TaskResult, task: Task) -> FailedRun:
     )
 
 
-def _table(tasks: Sequence[Task], findings: CampaignResults) -> tuple[SummaryRow, ...]:
+def _table(tasks: Sequence[Task], results: CampaignResults) -> tuple[SummaryRow, ...]:
     """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
     rows: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
     for task in tasks:
-        result = findings.by_task.get(task.number)
+        result = results.by_task.get(task.number)
         counts = rows.setdefault(
             (_row_key(task), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
         )

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from hearsay.campaign.sampling import SETTING_PREFIX
 from hearsay.planning.defaults import command_for
-from hearsay.planning.faults import apply_schedule
+from hearsay.planning.faults import options_for_schedule
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions, as_arguments, option_strings
@@ -105,7 +105,7 @@ class Task(Struct, frozen=True, kw_only=True):
         options = live_options(self.seed, self.given_options)
         if options.schedule is None:
             return options
-        return apply_schedule(options, load_catalogue(options))
+        return options_for_schedule(options, load_catalogue(options))
 
     def command(self) -> str:
         """Return the command line that makes this run outside the campaign.

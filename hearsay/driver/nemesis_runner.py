@@ -31,7 +31,7 @@ class NemesisRunner:
 
     Args:
         driver: Receives the result of each step.
-        parts: The interfaces through which faults act on the system.
+        controls: The interfaces through which faults act on the system.
         schedule: The faults, by number.
         rng: Chooses the nodes that a fault hits.
         now: Returns the time of the run.
@@ -43,7 +43,7 @@ class NemesisRunner:
         self,
         *,
         driver: Driver,
-        parts: Controls,
+        controls: Controls,
         schedule: Schedule,
         rng: random.Random,
         now: Callable[[], Nanos],
@@ -51,7 +51,7 @@ class NemesisRunner:
         timeout: TimeoutFactory = nullcontext,
     ) -> None:
         self._driver = driver
-        self._parts = parts
+        self._controls = controls
         self._schedule = schedule
         self._rng = rng
         self._now = now
@@ -89,7 +89,7 @@ class NemesisRunner:
         trigger_node = self._driver.trigger_node(number)
         try:
             async with self._timeout():
-                injected = await inject(fault, self._parts, self._rng, active, trigger_node)
+                injected = await inject(fault, self._controls, self._rng, active, trigger_node)
         except NoTarget as no_target:
             self._apply_effects(
                 self._driver.record_miss(number, f"left out: {no_target}", self._now())
@@ -121,7 +121,7 @@ class NemesisRunner:
             return
         try:
             async with self._timeout():
-                result = await undo(self._injected[number], self._parts)
+                result = await undo(self._injected[number], self._controls)
         except ProcessControlError:
             raise
         except _NON_FATAL_ERRORS as error:
@@ -141,7 +141,7 @@ class NemesisRunner:
     async def _heal(self) -> str:
         try:
             async with self._timeout():
-                return await heal_all(self._parts)
+                return await heal_all(self._controls)
         except TimeoutError as error:
             return f"healing failed: {_format_error(error)}"
         except ExceptionGroup as group:

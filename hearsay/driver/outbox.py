@@ -21,8 +21,8 @@ class Outbox:
         if not self._is_finished:
             self._effects.append(WriteEvent(event))
 
-    def finish(self, problem: str | None) -> None:
-        self._effects.append(Finished(problem))
+    def finish(self, abort_reason: str | None) -> None:
+        self._effects.append(Finished(abort_reason))
         self._is_finished = True
 
     def take(self) -> tuple[Effect, ...]:

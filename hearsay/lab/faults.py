@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import Final
 
 from hearsay.base.names import SECOND
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_forms
+from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_templates
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.target import All, Follower, Leader
 
@@ -23,7 +23,7 @@ _DROP_TIMEOUT_NOW: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("Timeout
 
 GOSSIP_CUT: Final = FaultKind(
     "heartbeats are lost, but all other messages arrive",
-    fixed_forms(
+    fixed_templates(
         Isolate(Leader(), how=_DROP_HEARTBEATS),
         OneWay(All(), Leader(), how=_DROP_HEARTBEATS),
         Isolate(All(), how=_DROP_HEARTBEATS),
@@ -31,7 +31,7 @@ GOSSIP_CUT: Final = FaultKind(
 )
 PULL_CUT: Final = FaultKind(
     "pulls are lost, but all other messages arrive",
-    fixed_forms(
+    fixed_templates(
         Isolate(Leader(), how=_DROP_PULLS),
         OneWay(Follower(), All(), how=_DROP_PULLS),
         Isolate(Follower(), how=_DROP_PULLS),
@@ -39,7 +39,7 @@ PULL_CUT: Final = FaultKind(
 )
 TRANSFER_CUT: Final = FaultKind(
     "leadership is transferred while links that the transfer needs are cut",
-    fixed_forms(
+    fixed_templates(
         *(
             Simultaneous((cut, TransferLeadership(Follower())))
             for cut in (
@@ -52,15 +52,15 @@ TRANSFER_CUT: Final = FaultKind(
 )
 PAUSE_CUT: Final = FaultKind(
     "the leader is isolated and paused, so it wakes to calls before it hears of its successor",
-    fixed_forms(Simultaneous((Isolate(Leader()), Pause(Leader())))),
+    fixed_templates(Simultaneous((Isolate(Leader()), Pause(Leader())))),
 )
 CLOCK_CUT: Final = FaultKind(
     "the leader is isolated while its clock is so slow that it outlasts its successor's election",
-    fixed_forms(Simultaneous((ClockRate(Leader(), -500_000), Isolate(Leader())))),
+    fixed_templates(Simultaneous((ClockRate(Leader(), -500_000), Isolate(Leader())))),
 )
 CLOCK_FAILOVER: Final = FaultKind(
     "the leader is lost, and all wall clocks jump before another is elected",
-    fixed_forms(
+    fixed_templates(
         *(
             Simultaneous((loss, ClockSkew(All(), offset_s * SECOND)))
             for loss, offset_s in (
@@ -74,9 +74,9 @@ CLOCK_FAILOVER: Final = FaultKind(
 """Only live nodes have wall clocks."""
 
 SIMULATED_FAULTS: Final = replace(
-    STOCK,
+    SIMULATOR_CATALOGUE,
     kinds={
-        **STOCK.kinds,
+        **SIMULATOR_CATALOGUE.kinds,
         "clock-cut": CLOCK_CUT,
         "gossip-cut": GOSSIP_CUT,
         "pause-cut": PAUSE_CUT,

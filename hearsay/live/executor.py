@@ -87,7 +87,7 @@ class LiveRun:
         self._closing: set[asyncio.Task[None]] = set()
         self._nemesis = NemesisRunner(
             driver=driver,
-            parts=system.parts,
+            controls=system.controls,
             schedule=schedule,
             rng=rng,
             now=clock.now,
@@ -247,8 +247,8 @@ class LiveRun:
                     self._system.nodes.skip_start_wait.set()
                 case WaitUntil(time=time):
                     self._wait_until = time
-                case Finished(abort_reason=problem):
-                    self._abort_reason = problem
+                case Finished(abort_reason=abort_reason):
+                    self._abort_reason = abort_reason
                 case _:
                     assert_never(effect)
         self._journal.write(*events)

@@ -62,7 +62,7 @@ class LiveSystem:
     """A ``System`` with the harness on every link.  Its nodes run inside ``async with``.
 
     Attributes:
-        parts: What faults act on.
+        controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
     """
@@ -151,11 +151,11 @@ class LiveSystem:
         )
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
-        stations = [self._network] if isinstance(self._network, StdioNetwork) else []
-        nodes.hooks = (operator, self.disks, self._supervisors, *stations)
+        network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
+        nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
         roles = nodes_by_role(system)
         self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
-        self.parts = Controls(
+        self.controls = Controls(
             names=self.names,
             nodes=nodes,
             links=self._links,

@@ -18,7 +18,7 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.kinds import ALL
-from hearsay.nemesis.plan import Pace, plan
+from hearsay.nemesis.plan import FaultTiming, plan
 from hearsay.nemesis.schedule import Schedule, check_against_cluster
 from hearsay.planning.schedule_file import load_schedule
 from hearsay.runs.limits import read_duration
@@ -28,7 +28,9 @@ from hearsay.runs.store import RunDirectory
 ALL_FAULTS_CONCURRENCY: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
 
-FAULT_MARGIN_S: Final = (Pace().first_ns + Pace().recovery_ns + Pace().tail_ns) / 1e9
+FAULT_MARGIN_S: Final = (
+    FaultTiming().first_ns + FaultTiming().recovery_ns + FaultTiming().tail_ns
+) / 1e9
 """The seconds that a run usually has before and after its faults."""
 
 
@@ -36,13 +38,14 @@ def plan_faults(
     options: RunOptions,
     catalogue: Catalogue,
     *,
-    pace: Pace | None = None,
+    timing: FaultTiming | None = None,
     leader_first: bool = True,
 ) -> Schedule:
     """Return the schedule of faults for a run, sampled from its seed or read from its file.
 
     ``catalogue`` has the faults of its system.
-    Unless ``pace`` or the options fix the times, random faults are paced by the system's progress.
+    Unless ``timing`` or the options fix the times, random faults are paced by the system's
+    progress.
 
     Raises:
         BadInput: A kind of fault is unknown, or impossible in this system or time; or the
@@ -72,8 +75,8 @@ def plan_faults(
             fault_kinds(options, catalogue),
             nodes,
             until,
-            pace=pace or fixed,
-            is_paced=pace is None and fixed is None,
+            timing=timing or fixed,
+            is_paced=timing is None and fixed is None,
             scale=pace_scale(round(1e9 * (options.failover_time_s or 0))),
             leader_first=leader_first,
             at_once=at_once,
@@ -92,27 +95,27 @@ def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
     return tuple(chain.from_iterable(expanded))
 
 
-def fixed_pace(options: RunOptions) -> Pace | None:
+def fixed_pace(options: RunOptions) -> FaultTiming | None:
     """Return the pace of a run whose faults have fixed lengths; raise ``BadInput`` for wrong ones.
 
     If the run requires availability, its faults must outlast the time-out: else a node that just
     waits for their end is available.
     """
-    default = Pace()
+    default = FaultTiming()
     if options.fault_time is not None:
         return _requested_pace(options, options.fault_time)
     if AVAILABILITY not in options.workload_options:
         return None
     if (min_ns := options.operation_timeout_ms * MS + SECOND) <= default.duration_min_ns:
         return default
-    return Pace(
+    return FaultTiming(
         duration_min_ns=min_ns,
         duration_max_ns=min_ns + default.duration_max_ns - default.duration_min_ns,
         interval_ns=min_ns + default.recovery_ns,
     )
 
 
-def read_fault_time(text: str) -> tuple[float, float]:
+def parse_fault_time(text: str) -> tuple[float, float]:
     """Return the least and the most seconds of ``--fault-time``; raise ``BadInput`` if wrong."""
     low, _, high = text.partition("..")
     min_s, max_s = (read_duration("fault-time", it) for it in (low, high or low))
@@ -122,8 +125,8 @@ def read_fault_time(text: str) -> tuple[float, float]:
     return min_s, max_s
 
 
-def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
-    min_s, max_s = read_fault_time(fault_time)
+def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
+    min_s, max_s = parse_fault_time(fault_time)
     if options.at_events:
         reason = "it cannot be combined with --at-events, whose faults are cut to fit their events"
         raise BadOption("--fault-time", reason)
@@ -133,11 +136,11 @@ def _requested_pace(options: RunOptions, fault_time: str) -> Pace:
             f"a fault of {max_s:g} s does not fit into a run of {options.time_s:g} s;"
             f" give --time {math.ceil(max_s + FAULT_MARGIN_S)} or more",
         )
-    default = Pace()
+    default = FaultTiming()
     min_ns = round(min_s * 1e9)
     # In a short run, the calm times around the fault give way.
     share = min(1, max(0, options.time_s - min_s - 0.001) / FAULT_MARGIN_S)
-    return Pace(
+    return FaultTiming(
         first_ns=int(default.first_ns * share),
         duration_min_ns=min_ns,
         duration_max_ns=round(max_s * 1e9),
@@ -172,7 +175,7 @@ def node_names(options: RunOptions) -> tuple[NodeId, ...]:
     return tuple(NodeId(f"n{number}") for number in range(options.nodes))
 
 
-def apply_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
+def options_for_schedule(options: RunOptions, catalogue: Catalogue) -> RunOptions:
     """Return ``options`` with the kinds of faults taken from the file ``options.schedule``, if any.
 
     The run is also lengthened if it would end before that schedule does.

@@ -20,7 +20,7 @@ from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.faults import (
-    apply_schedule,
+    options_for_schedule,
     plan_faults,
 )
 from hearsay.planning.system_file import (
@@ -84,7 +84,7 @@ def resolve(
     system = system_for(options, objects)
     catalogue = catalogue_of(system)
     if schedule is None:
-        options = apply_schedule(options, catalogue)
+        options = options_for_schedule(options, catalogue)
     validate_options(options)
     workload = workload_of(options, objects)
     if schedule is None:

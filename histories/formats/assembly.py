@@ -79,7 +79,7 @@ def assemble(
     known_fields = adapted.vocabulary.fields
     left_out = Counter(unparsed)
     left_out += count_unknown_fields(
-        n for entry in entries for n in entry.unused if n not in known_fields
+        n for entry in entries for n in entry.unknown_fields if n not in known_fields
     )
     notes = times.notes
     if has_invocations:

@@ -103,7 +103,9 @@ def parse_events(
         for entry in jepsen.nemesis
         if entry.f == _HEARSAY_FIELD
     }
-    left_out.update(unknown_field(name).reason for entry in entries for name in entry.unused)
+    left_out.update(
+        unknown_field(name).reason for entry in entries for name in entry.unknown_fields
+    )
     op = 0
     for invocation, completion in _pair_entries(entries):
         record = None if completion is None else records[completion.number]

@@ -39,10 +39,11 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         time: The time as the file gives it: a number in some unit, or a date.  See ``times_of``.
         node: The node that the call went to; "" if the file does not say.
         final: True if this is marked as a final read, made after all faults were healed.
-        returned: True if ``value`` is what the call returned, as in Porcupine's files. In Jepsen's,
-            a completion repeats the value of its invocation, and may fill it in or correct it.
-        unused: The names of the record's fields that mean nothing to us.
-        record: The whole map, if it has ``unused`` fields: a user's call may have these.
+        is_return_value: True if ``value`` is what the call returned, as in Porcupine's files. In
+            Jepsen's, a completion repeats the value of its invocation, and may fill it in or
+            correct it.
+        unknown_fields: The names of the record's fields that mean nothing to us.
+        record: The whole map, if it has ``unknown_fields``: a user's call may have these.
     """
 
     number: int
@@ -55,8 +56,8 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     time: Data = None
     node: str = ""
     final: bool = False
-    returned: bool = False
-    unused: tuple[str, ...] = ()
+    is_return_value: bool = False
+    unknown_fields: tuple[str, ...] = ()
     record: Any = None
 
 

@@ -194,13 +194,17 @@ def _entries(
     # A client that gave up may call again at any time; its operation stays open anyway.
     ended = start if kind == "info" or end is None else end
     error = str(fields.get("error") or "")
-    completion = replace(invoke_entry, type=kind, time=ended, error=error, unused=(), record=None)
+    completion = replace(
+        invoke_entry, type=kind, time=ended, error=error, unknown_fields=(), record=None
+    )
     if (result_field := next((name for name in _RESULT_FIELDS if name in fields), None)) is None:
         return replace(
             invoke_entry, value=None
         ) if invoke_entry.f in READS else invoke_entry, completion
     result = fields[result_field]
-    return invoke_entry, replace(completion, value=result, returned=True, record={"result": result})
+    return invoke_entry, replace(
+        completion, value=result, is_return_value=True, record={"result": result}
+    )
 
 
 def _completion_type(fields: Mapping[Any, Any], number: int) -> str:
@@ -238,7 +242,9 @@ class _CallObjectCodec:
         if completion is None or completion.type != "ok":
             return (DecodedOp(call, outcome_without_answer(completion)),)
         answers = (
-            (freeze_data(completion.value),) if completion.returned or "value" in fields else ()
+            (freeze_data(completion.value),)
+            if completion.is_return_value or "value" in fields
+            else ()
         )
         if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
             answers = answers[0]

@@ -94,7 +94,7 @@ class JepsenReader:
                 time=time,
                 node=to_text(entry["node"]) if "node" in entry else "",
                 final=get("final?") is True or get("final-read?") is True,
-                unused=() if all_known else _unknown_fields(entry),
+                unknown_fields=() if all_known else _unknown_fields(entry),
                 record=None if all_known else entry,
             )
 

@@ -268,10 +268,10 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
             key=each.key,
             value=each.input,
             time=each.called,
-            returned=True,
+            is_return_value=True,
         )
         completion = replace(invocation, type=kind, value=output, time=_end_time(each), error=error)
-        entries += (replace(invocation, unused=each.unused), completion)
+        entries += (replace(invocation, unknown_fields=each.unused), completion)
     return assign_process_ids(entries)
 
 

@@ -178,10 +178,10 @@ def _repair_order(
     if not in_order:
         raised = [new - old for new, old in zip(adjusted, times_ns, strict=True) if new > old]
         return adjusted, (
-            f"{_describe_disorder(raised)}: each process keeps its order.",
+            f"{_describe_out_of_order(raised)}: each process keeps its order.",
         ) if raised else ()
     latest = accumulate(times_ns, max)
-    late = _describe_disorder(
+    late = _describe_out_of_order(
         [top - time for top, time in zip(latest, times_ns, strict=True) if top > time]
     )
     if not _is_jitter(entries, adjusted):
@@ -193,7 +193,7 @@ def _repair_order(
     )
 
 
-def _describe_disorder(amounts_ns: Sequence[int]) -> str:
+def _describe_out_of_order(amounts_ns: Sequence[int]) -> str:
     count = format_count_phrase(len(amounts_ns), "times")
     return f"The file has {count} out of order, by up to {describe_duration(max(amounts_ns))}"
 

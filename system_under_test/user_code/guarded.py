@@ -75,7 +75,7 @@ class GuardedSystem:
         self._is_error_fatal = False
         self.shapes: Answers = {}
         self.sent_kinds = SentKinds()
-        self._first_calls = BrokenClientDetector()
+        self._broken_client = BrokenClientDetector()
         self._loop: UserLoop | None = None
         self._watchdog: asyncio.Task[None] | None = None
 
@@ -88,7 +88,7 @@ class GuardedSystem:
         if self._loop is None or self._watchdog is None:
             return
         self._watchdog.cancel()
-        if (problem := self._first_calls.problem(at_least=1)) is not None:
+        if (problem := self._broken_client.problem(at_least=1)) is not None:
             self.report_user_error(problem)
         if (location := await self._loop.close()) is not None:
             self.report_user_error(
@@ -340,8 +340,8 @@ class GuardedSystem:
         ``user_error`` is the error message if a bug in that code made the call raise an exception.
         """
         self.has_answered |= isinstance(outcome, Ok)
-        self._first_calls.record_end(user_error)
-        if user_error is not None and (problem := self._first_calls.problem()) is not None:
+        self._broken_client.record_end(user_error)
+        if user_error is not None and (problem := self._broken_client.problem()) is not None:
             self.report_user_error(problem)
 
     def report_user_error(self, problem: str) -> None:

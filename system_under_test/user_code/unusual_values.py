@@ -27,7 +27,7 @@ class UnusualKind(Enum):
 
 
 _FLAG_INDEXES: Final[dict[object, int]] = {
-    kind: place for place, kind in enumerate((*UnusualKind, *SentValue))
+    kind: index for index, kind in enumerate((*UnusualKind, *SentValue))
 }
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from benchmarks.levels import LEVELS, judge, levels_that_object, polled
+from benchmarks.levels import LEVELS, levels_that_object, polled, run_check
 from hearsay.checker.verdict import Valid
 from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
@@ -17,7 +17,7 @@ from tests.sampling import deep_after
 def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
     plan = sample_plan(seed, {"nodes": 3, "time_s": 6.0})
     run, polls = polled(plan)
-    assert isinstance(verdict := judge(run, polls), Valid), verdict
+    assert isinstance(verdict := run_check(run, polls), Valid), verdict
     assert run.events == simulate(plan).events
 
 

@@ -11,7 +11,7 @@ from benchmarks.measure import Limit, closed_loop, percentile
 from benchmarks.stages import STAGES, stage_percentiles
 
 
-async def test_a_loop_keeps_as_many_writes_under_way_as_told_and_ends_by_count() -> None:
+async def test_a_loop_keeps_as_many_writes_under_way_as_configured_and_ends_by_count() -> None:
     under_way: set[int] = set()
     most = 0
 

@@ -92,7 +92,7 @@ def correct_history(rng: random.Random, shape: Shape) -> History:
     return _history(attempts, finished)
 
 
-def spoiled_history(rng: random.Random, shape: Shape) -> History:
+def corrupted_history(rng: random.Random, shape: Shape) -> History:
     """Make a correct history, then replace up to two answers; the result may still be valid."""
     ops = list(correct_history(rng, shape).ops)
     for _ in range(rng.randrange(1, 3)):

@@ -100,7 +100,7 @@ def correct_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
     return _history(attempts, finished)
 
 
-def spoiled_history(rng: random.Random, shape: Shape, subject: Subject) -> History:
+def corrupted_history(rng: random.Random, shape: Shape, subject: Subject) -> History:
     """Make a correct history, then falsify up to three answers; it may still be linearizable."""
     ops = list(correct_history(rng, shape, subject).ops)
     for _ in range(rng.randrange(1, 4)):

@@ -23,7 +23,7 @@ def test_an_anomaly_in_real_time_says_so() -> None:
     assert rule_broken_by("G-single-realtime") != rule_broken_by("G-single")
 
 
-def test_of_an_unknown_kind_nothing_is_said() -> None:
+def test_of_an_unknown_kind_nothing_is_reported() -> None:
     assert rule_broken_by("ghost") == ""
 
 

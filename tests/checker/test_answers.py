@@ -42,7 +42,7 @@ def test_a_history_without_calls_is_not_valid() -> None:
 @pytest.mark.parametrize(
     "ended", ["unknown (no such table) [9, ?]", "failed (no such table) [9, 10]"]
 )
-def test_last_reads_that_are_all_in_vain_leave_the_run_unknown(ended: str) -> None:
+def test_last_reads_that_are_all_unanswered_leave_the_run_unknown(ended: str) -> None:
     history = parse_history(f"{ANSWERED}2: read x: {ended}")
     assert isinstance(check_answers(history), Valid)
     verdict = check_answers(replace(history, last_reads_from=Nanos(8)))
@@ -54,7 +54,7 @@ def test_last_reads_that_are_all_in_vain_leave_the_run_unknown(ended: str) -> No
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
 
 
-def test_last_dequeues_that_are_all_in_vain_leave_the_run_unknown() -> None:
+def test_last_dequeues_that_are_all_unanswered_leave_the_run_unknown() -> None:
     text = "0: enqueue q 1 [1, 2]\n0: dequeue q -> 1 [3, 4]\n0: dequeue q: failed (hangs) [8, 9]"
     history = parse_history(text)
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(8))), Inconclusive)
@@ -91,7 +91,7 @@ def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> Non
 
 
 @pytest.mark.parametrize(
-    ("story", "is_valid"),
+    ("steps", "is_valid"),
     [
         (".?" * 6, True),
         (".ff" * 4, True),
@@ -102,8 +102,8 @@ def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> Non
         ("..[]" + ".??" * 6, False),
     ],
 )
-def test_faults_and_the_recovery_from_them_excuse_calls(story: str, *, is_valid: bool) -> None:
-    assert isinstance(of_run(story), Valid if is_valid else Inconclusive)
+def test_faults_and_the_recovery_from_them_excuse_calls(steps: str, *, is_valid: bool) -> None:
+    assert isinstance(of_run(steps), Valid if is_valid else Inconclusive)
 
 
 def test_final_reads_do_not_outweigh_the_calls_before_them() -> None:

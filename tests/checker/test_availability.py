@@ -25,11 +25,11 @@ from hearsay.histories.cluster.trace import (
 )
 from tests.checker.raft.scripts import booted
 
-PATIENCE: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
-Story = dict[str, list[NodeEvent]]
+TIMEOUT: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
+Scenario = dict[str, list[NodeEvent]]
 
 
-def quiet() -> Story:
+def quiet() -> Scenario:
     """Return the traces of three nodes, of which n0 leads term 1 from time 10 to the end (1000)."""
     return {
         "n0": [booted(), RoleChanged(at=10, role="leader", term=1)],
@@ -47,18 +47,18 @@ def fault(
     ]
 
 
-def kinds(narrative: Story, events: Sequence[Event]) -> set[str]:
+def kinds(narrative: Scenario, events: Sequence[Event]) -> set[str]:
     """Return the kinds of the anomalies that ``found`` returns."""
     return {anomaly.kind for anomaly in found(narrative, events)}
 
 
-def found(narrative: Story, events: Sequence[Event]) -> tuple[Anomaly, ...]:
+def found(narrative: Scenario, events: Sequence[Event]) -> tuple[Anomaly, ...]:
     """Check the availability of a run that ends at 1000 ns, and return the anomalies.
 
     Assert that each anomaly names the broken rule, at least one node, and a time.
     """
     end = Note(time=Nanos(1000), text="the end")
-    verdict = check_availability([*events, end], narrative, PATIENCE)
+    verdict = check_availability([*events, end], narrative, TIMEOUT)
     if isinstance(verdict, Valid):
         return ()
     assert isinstance(verdict, Invalid), verdict
@@ -73,7 +73,7 @@ def test_a_cluster_that_goes_on_is_valid() -> None:
     assert kinds(quiet(), fault("kill", ("n1",), 200, 400)) == set()
 
 
-def test_a_majority_in_peace_needs_a_leader() -> None:
+def test_a_majority_without_faults_needs_a_leader() -> None:
     narrative = quiet()
     narrative["n0"].append(Stopped(at=200, reason="killed"))
     events = fault("kill", ("n0",), 200, 400)
@@ -99,7 +99,7 @@ def test_a_leader_that_crashed_leads_no_more_when_it_is_back() -> None:
     assert kinds(narrative, events) == set()
 
 
-def test_a_leader_leads_on_until_it_crashes_although_nothing_tells_of_it() -> None:
+def test_a_leader_leads_on_until_it_crashes_although_nothing_reports_it() -> None:
     narrative = quiet()
     narrative["n0"].append(booted(900))
     assert kinds(narrative, fault("kill", ("n0",), 880, 901)) == set()
@@ -107,12 +107,12 @@ def test_a_leader_leads_on_until_it_crashes_although_nothing_tells_of_it() -> No
 
 def test_a_leader_is_there_until_the_very_moment_of_its_fault() -> None:
     narrative = quiet()
-    narrative["n0"] += [booted(PATIENCE.election_ns), RoleChanged(at=150, role="leader", term=2)]
-    events = fault("kill", ("n0",), PATIENCE.election_ns, PATIENCE.election_ns)
+    narrative["n0"] += [booted(TIMEOUT.election_ns), RoleChanged(at=150, role="leader", term=2)]
+    events = fault("kill", ("n0",), TIMEOUT.election_ns, TIMEOUT.election_ns)
     assert kinds(narrative, events) == set()
 
 
-def test_a_fault_shorter_than_patience_needs_none() -> None:
+def test_a_fault_shorter_than_the_timeout_needs_none() -> None:
     narrative = quiet()
     narrative["n0"] += [
         Stopped(at=200, reason="killed"),
@@ -122,7 +122,7 @@ def test_a_fault_shorter_than_patience_needs_none() -> None:
     assert kinds(narrative, fault("kill", ("n0",), 200, 290)) == set()
 
 
-def test_nothing_is_expected_without_a_majority_in_peace_or_in_loss() -> None:
+def test_nothing_is_expected_without_a_majority_without_faults_or_in_loss() -> None:
     narrative = quiet()
     narrative["n0"].append(RoleChanged(at=200, role="follower", term=1))
     narrative["n1"].append(RoleChanged(at=450, role="leader", term=2))
@@ -142,7 +142,7 @@ def test_nodes_may_wait_for_what_their_clocks_had_shown_before_they_went_back() 
     assert kinds(narrative, [*fault("clock:rate", ("n1",), 50, 100), *killed]) == {"no leader"}
 
 
-def test_a_leader_in_peace_is_not_replaced() -> None:
+def test_a_leader_without_faults_is_not_replaced() -> None:
     narrative = quiet()
     narrative["n0"].append(TermAdopted(at=410, term=2))
     narrative["n1"].append(RoleChanged(at=420, role="leader", term=2))
@@ -311,4 +311,4 @@ def test_a_node_that_died_is_not_waited_for() -> None:
 
 def test_a_run_too_short_for_any_leader_says_nothing() -> None:
     silent = {node: [booted()] for node in ("n0", "n1", "n2")}
-    assert isinstance(check_availability([], silent, PATIENCE), Inconclusive)
+    assert isinstance(check_availability([], silent, TIMEOUT), Inconclusive)

@@ -19,7 +19,7 @@ def committed(index: int) -> Committed:
     return Committed(at=index, index=index, term=1, leader_term=1)
 
 
-def test_a_leader_with_more_than_it_has_room_for_is_accused_once() -> None:
+def test_a_leader_with_more_than_it_has_room_for_is_blamed_once() -> None:
     verdict = check_backlog({"n0": [LEADS, *appended(1, 2, 3, 4, 5)]}, 3)
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
@@ -35,7 +35,7 @@ def test_a_leader_with_more_than_it_has_room_for_is_accused_once() -> None:
     ],
     ids=["as many as it has room for", "some committed meanwhile", "pulled as a follower"],
 )
-def test_within_bounds_nobody_is_accused(trace: list[NodeEvent]) -> None:
+def test_within_bounds_nobody_is_blamed(trace: list[NodeEvent]) -> None:
     assert isinstance(check_backlog({"n0": trace}, 3), Valid)
 
 

@@ -12,19 +12,19 @@ from hearsay.checker.delta_debugging import ddmin, shrink_greedily
 ITEMS = tuple(range(40))
 
 
-class Asked:
+class Oracle:
     """A predicate for delta debugging that counts how often it is called.
 
-    ``Asked(3, 7)`` returns true ("still fails") for any input that contains both 3 and 7.
+    ``Oracle(3, 7)`` returns true ("still fails") for any input that contains both 3 and 7.
     """
 
-    def __init__(self, *guilty: int) -> None:
-        self.guilty = frozenset(guilty)
-        self.questions = 0
+    def __init__(self, *culprits: int) -> None:
+        self.culprits = frozenset(culprits)
+        self.queries = 0
 
     def __call__(self, items: tuple[int, ...]) -> bool:
-        self.questions += 1
-        return self.guilty <= frozenset(items)
+        self.queries += 1
+        return self.culprits <= frozenset(items)
 
 
 def test_nothing_is_left_of_what_fails_without_it() -> None:
@@ -32,15 +32,15 @@ def test_nothing_is_left_of_what_fails_without_it() -> None:
     assert ddmin((), lambda _: False) == ()
 
 
-def test_a_single_culprit_is_found_with_few_questions() -> None:
-    requested = Asked(29)
+def test_a_single_culprit_is_found_with_few_queries() -> None:
+    requested = Oracle(29)
     assert ddmin(ITEMS, requested) == (29,)
-    assert requested.questions < 20
+    assert requested.queries < 20
 
 
 @given(st.sets(st.sampled_from(ITEMS), min_size=1))
-def test_just_the_guilty_are_left_and_in_their_order(guilty: set[int]) -> None:
-    assert ddmin(ITEMS, Asked(*guilty)) == tuple(sorted(guilty))
+def test_just_the_culprits_are_left_and_in_their_order(culprits: set[int]) -> None:
+    assert ddmin(ITEMS, Oracle(*culprits)) == tuple(sorted(culprits))
 
 
 @given(st.lists(st.integers(0, 20), min_size=1, max_size=15))

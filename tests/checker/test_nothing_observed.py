@@ -75,7 +75,7 @@ def checkers() -> Iterator[tuple[str, Checker]]:
 CHECKERS = dict(checkers())
 
 
-def judged(checker: Checker, exchanges: Iterable[tuple[Call, Outcome]]) -> Verdict:
+def checked(checker: Checker, exchanges: Iterable[tuple[Call, Outcome]]) -> Verdict:
     """Check these calls, made one after the other, each by its own process."""
     history = History.of(
         op_of(number, number, call, outcome, (2 * number, 2 * number + 1))
@@ -102,10 +102,10 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
     ]
     # Only a successful compare-and-set or lock acquisition is always an observation.
     assert len(exchanges) >= len(CALLS) - 2
-    empty = judged(CHECKERS[name], [])
-    known = [each for each in exchanges if judged(CHECKERS[name], [each, each]) != empty]
+    empty = checked(CHECKERS[name], [])
+    known = [each for each in exchanges if checked(CHECKERS[name], [each, each]) != empty]
     for blind in (*([exchange] for exchange in exchanges), known):
-        assert not isinstance(judged(CHECKERS[name], blind), Valid), (
+        assert not isinstance(checked(CHECKERS[name], blind), Valid), (
             f"{name} counts answers that tell nothing; ask observes (histories/call.py): {blind}"
         )
 
@@ -121,7 +121,7 @@ def test_the_calls_of_another_workload_are_never_valid(name: str) -> None:
             outcome = Ok(*((1,) * count))
             if answers(call, outcome):
                 for checker in spec.checkers:
-                    verdict = judged(checker, [(call, outcome)])
+                    verdict = checked(checker, [(call, outcome)])
                     assert not isinstance(verdict, Valid), (call, outcome)
 
 
@@ -140,7 +140,7 @@ OBSERVING = {
 
 
 @pytest.mark.parametrize("call", SAMPLE_CALLS, ids=function_of)
-def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Call) -> None:
+def test_an_observation_is_an_answer_that_shows_something_of_the_state(call: Call) -> None:
     f = function_of(call)
     ops = [
         op_of(number, 0, call, outcome, (number, number))

@@ -180,9 +180,9 @@ EXITS, SEGV = 1, "SIGSEGV"
 def test_a_crash_is_known_by_its_exit_status_and_fatal_line(
     status: int | str | None, log: str, symptom: str
 ) -> None:
-    words = "did not start again: n1 was not ready" if status is None else "ended somehow"
+    text = "did not start again: n1 was not ready" if status is None else "ended somehow"
     lines = tuple(log.splitlines())
-    death = NodeDied(time=Nanos(1), node="n0", status=words, last_lines=lines, exit_status=status)
+    death = NodeDied(time=Nanos(1), node="n0", status=text, last_lines=lines, exit_status=status)
     assert signatures({"it": check_liveness([death], {})}) == (f"it: unexpected death: {symptom}",)
 
 

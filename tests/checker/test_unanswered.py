@@ -7,7 +7,7 @@ import pytest
 import hearsay
 
 
-def judged(availability: str, *ends: str) -> hearsay.Result:
+def checked(availability: str, *ends: str) -> hearsay.Result:
     steps = [
         {"process": process, "type": kind, "f": "write", "key": "k", "value": process}
         for process, end in enumerate(("ok",) * 6 + ends)
@@ -22,12 +22,12 @@ def judged(availability: str, *ends: str) -> hearsay.Result:
 
 @pytest.mark.parametrize("end", ["fail", "info"])
 def test_one_call_without_success_breaks_total_availability(end: str) -> None:
-    (anomaly,) = judged("total", end).anomalies
+    (anomaly,) = checked("total", end).anomalies
     assert (anomaly.kind, anomaly.evidence) == ("unavailable", (6,))
     assert "1 of 8 calls did not succeed" in anomaly.explanation
 
 
 def test_availability_that_is_just_reached_is_valid() -> None:
-    assert judged("total")
-    assert judged("0.875", "fail")
-    assert judged("0.876", "fail").anomalies
+    assert checked("total")
+    assert checked("0.875", "fail")
+    assert checked("0.876", "fail").anomalies

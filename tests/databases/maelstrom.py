@@ -8,7 +8,7 @@ from typing import Final
 
 from tests.processes import ROOT
 
-MISTAKES: Final = (
+BUGS: Final = (
     ("1", "EchoesInCapitals", "wrong-echo"),
     ("2", "OmitsItsName", "duplicate-id"),
     ("3a", "ForgetsMessages", "lost-element"),
@@ -44,5 +44,5 @@ def with_program(arguments: str, program: str) -> str:
     return re.sub(r"bin=\S+", lambda _: shlex.quote(f"bin={program}"), arguments)
 
 
-def with_mistake(arguments: str, user_error: str) -> str:
+def with_bug(arguments: str, user_error: str) -> str:
     return with_program(arguments, f"examples/maelstrom/wrong.py {user_error}")

@@ -42,7 +42,7 @@ def findings(
 
     def run(name: str, trial: Trial) -> Result:
         result = attempt(trial, keep=keep)
-        where = next((line for line in result.said.splitlines() if line.startswith("seed ")), "")
+        where = next((line for line in result.output.splitlines() if line.startswith("seed ")), "")
         _log(f"{name}: {'ok' if result.is_expected else 'WRONG'}: {result.headline}\n    {where}")
         return result
 

@@ -143,8 +143,8 @@ class Record(_Entry, frozen=True, kw_only=True):
 
 
 def system_of(arguments: str) -> str:
-    words = shlex.split(arguments)
-    return Path(words[words.index("--system") + 1]).stem
+    args = shlex.split(arguments)
+    return Path(args[args.index("--system") + 1]).stem
 
 
 def read(path: Path = FILE) -> Record:

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from tests.databases import record
-from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
+from tests.databases.maelstrom import BUGS, challenges, with_bug
 from tests.databases.servers import Unavailable
 from tests.databases.trial import Trial, attempt, control_of, trial_of
 
@@ -138,10 +138,7 @@ TRIALS: Final = (
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults disk:full --time 10"),
     *map(Trial, dict.fromkeys(_CHALLENGES.values())),
-    *(
-        Trial(with_mistake(_CHALLENGES[name], user_error), found)
-        for name, user_error, found in MISTAKES
-    ),
+    *(Trial(with_bug(_CHALLENGES[name], user_error), found) for name, user_error, found in BUGS),
     Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,clock:skew"),
     Trial(f"{_CHALLENGES['5b']} --faults kill,pause"),
 )
@@ -180,7 +177,7 @@ def passes(trial: Trial) -> bool:
         print(f"ok    {message}", end="", flush=True)
     else:
         expected = trial.found or "Valid"
-        print(f"WRONG {message}      expected: {expected}\n{result.said}", end="", flush=True)
+        print(f"WRONG {message}      expected: {expected}\n{result.output}", end="", flush=True)
     return result.is_expected
 
 

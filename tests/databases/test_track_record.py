@@ -18,9 +18,9 @@ from tests.golden_files import GoldenFiles
 from tests.tidy.source_tree import ROOT
 
 RECORD = record.read()
-GOOD = Result(is_expected=True, is_miss=False, seconds=1, said="")
-MISS = Result(is_expected=False, is_miss=True, seconds=0, said="")
-ERROR = Result(is_expected=False, is_miss=False, seconds=0, said="")
+GOOD = Result(is_expected=True, is_miss=False, seconds=1, output="")
+MISS = Result(is_expected=False, is_miss=True, seconds=0, output="")
+ERROR = Result(is_expected=False, is_miss=False, seconds=0, output="")
 
 
 @pytest.mark.parametrize("page", pages_of(RECORD), ids=lambda page: page.name)

@@ -72,19 +72,19 @@ class Result:
         is_miss: True if it was checked, but did not show the violation.  Only then is another try
             fair: after an error, it would hide the error.
         seconds: The time of the run at which the violation showed; 0 if that is unknown.
-        said: Its output, which names its seed and its directory.
+        output: Its output, which names its seed and its directory.
     """
 
     is_expected: bool
     is_miss: bool
     seconds: int
-    said: str
+    output: str
 
     @property
     def headline(self) -> str:
         """Return the line with the verdict."""
-        words = ("Valid", "Invalid", "Inconclusive", "hearsay:")
-        return next((line for line in self.said.splitlines() if line.startswith(words)), "")
+        prefixes = ("Valid", "Invalid", "Inconclusive", "hearsay:")
+        return next((line for line in self.output.splitlines() if line.startswith(prefixes)), "")
 
 
 def attempt(trial: Trial, *, keep: bool = False) -> Result:
@@ -100,10 +100,10 @@ def attempt(trial: Trial, *, keep: bool = False) -> Result:
     )
     seconds = first_shown(trial.found, store) if trial.found else None
     is_expected = seconds is not None if trial.found else done.returncode == ExitCode.VALID
-    is_judged = done.returncode in (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
+    is_checked = done.returncode in (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
     if not keep and (is_expected or done.returncode == ExitCode.VALID):
         shutil.rmtree(store)
-    is_miss = bool(trial.found) and is_judged and not is_expected
+    is_miss = bool(trial.found) and is_checked and not is_expected
     return Result(is_expected, is_miss, seconds or 0, done.stdout + done.stderr)
 
 
@@ -127,7 +127,7 @@ def first_shown(
     for file in store.glob(f"{runs}/verdict.json"):
         try:
             text = file.read_text(encoding="utf-8")
-            if under and not set() < _drawn_kinds(file.parent) <= {*under}:
+            if under and not set() < _sampled_kinds(file.parent) <= {*under}:
                 continue
         except FileNotFoundError:  # A campaign deletes valid runs.
             continue
@@ -140,6 +140,6 @@ def first_shown(
     return min(times, default=None)
 
 
-def _drawn_kinds(run: Path) -> set[str]:
+def _sampled_kinds(run: Path) -> set[str]:
     config = json.loads((run / "run.json").read_bytes())["config"]
     return set() if config["schedule"] else {*config["faults"]}

@@ -46,14 +46,14 @@ SELF_EVIDENT: Final = (
 )
 
 
-class ActorsWorld(Protocol):
-    """The part of ``DirectedWorld`` that an actor uses."""
+class ActorEnv(Protocol):
+    """The part of ``InteractionEnv`` that an actor uses."""
 
     config: NodeConfig
     rules: Callable[[], Rules]
     verbose: bool
 
-    def say(self, line: str, *, chatter: bool = False) -> None: ...
+    def print_line(self, line: str, *, chatter: bool = False) -> None: ...
 
     def moment(self) -> Nanos: ...
 
@@ -72,8 +72,8 @@ class Actor:
         slow: True if writes reach the disk only when ``sync`` is called.
     """
 
-    def __init__(self, world: ActorsWorld, node: NodeId, disk: DurableState) -> None:
-        self.world = world
+    def __init__(self, env: ActorEnv, node: NodeId, disk: DurableState) -> None:
+        self.env = env
         self.node = node
         self.disk = disk
         self.time = Nanos(0)
@@ -85,7 +85,7 @@ class Actor:
         self.trace: list[trace.NodeEvent] = []
         self.host: Host | None = None
         self._wake: Callable[[], None] = lambda: None
-        self._life = 0
+        self._incarnation = 0
         self._writing: tuple[Persist, Callable[[], None]] | None = None
 
     # --- actions for transcripts -----------------------------------------------
@@ -95,12 +95,12 @@ class Actor:
         return self.host is not None
 
     def start(self) -> None:
-        self._life += 1
-        life = self._life
+        self._incarnation += 1
+        incarnation = self._incarnation
         mutant = None if self.mutant is None else CATALOGUE[self.mutant]
-        rules = self.world.rules() if mutant is None else mutant.rules()
-        config = replace(self.world.config, id=self.node)
-        rng = random.Random(f"{self.node} {life}")
+        rules = self.env.rules() if mutant is None else mutant.rules()
+        config = replace(self.env.config, id=self.node)
+        rng = random.Random(f"{self.node} {incarnation}")
         storage: Storage = self if mutant is None else mutant.storage(self)
         self.host = Host(
             lambda durable, now: Node(config, durable, rng, now, rules),
@@ -114,7 +114,7 @@ class Actor:
 
     def crash(self) -> None:
         self._ended()
-        self.world.say("  crashes")
+        self.env.print_line("  crashes")
 
     def finish(self) -> None:
         if self.host is not None:
@@ -139,7 +139,7 @@ class Actor:
             act()
         except (DamagedStorage, MalformedImage, SyncFailed) as error:
             self.host = None
-            self.world.say(f"  stops: {error}")
+            self.env.print_line(f"  stops: {error}")
 
     # --- ports -----------------------------------------------------------------
 
@@ -154,21 +154,21 @@ class Actor:
         if self._reaches("send"):
             chatter = isinstance(message.body, CHATTER)
             text = describe.message(message).removeprefix(f"{self.node}->")
-            self.world.say(f"  -> {text}", chatter=chatter)
-            self.world.sent(message)
+            self.env.print_line(f"  -> {text}", chatter=chatter)
+            self.env.sent(message)
 
     def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         if self.host is None:
             return
-        self.trace.extend(structs.replace(event, at=self.world.moment()) for event in events)
-        shown = [e for e in events if self.world.verbose or not isinstance(e, SELF_EVIDENT)]
+        self.trace.extend(structs.replace(event, at=self.env.moment()) for event in events)
+        shown = [e for e in events if self.env.verbose or not isinstance(e, SELF_EVIDENT)]
         if shown:
-            self.world.say("  " + "; ".join(map(describe.event, shown)))
+            self.env.print_line("  " + "; ".join(map(describe.event, shown)))
         for event in events:
             if isinstance(event, trace.Applied) and self._reaches("apply"):
                 held = [entry for entry in self.host.node.log if entry.index == event.index]
                 what = describe_entry(held[0]) if held else f"{event.term}/{event.index}"
-                self.world.say(f"  applied {what}")
+                self.env.print_line(f"  applied {what}")
 
     def load(self) -> DurableState:
         if self.damaged is None:
@@ -187,7 +187,7 @@ class Actor:
             self._write(persist, on_durable)
 
     def _write(self, persist: Persist, durable: Callable[[], None]) -> None:
-        self.world.say(f"  {describe.effect(persist)}")
+        self.env.print_line(f"  {describe.effect(persist)}")
         self.disk = persist.applied_to(self.disk)
         durable()
 

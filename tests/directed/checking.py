@@ -28,42 +28,42 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import Command, Entry, LogIndex, Session, Term
 from tests.directed.transcript import Stanza, parse
-from tests.directed.world import DirectedWorld, Heard
+from tests.directed.world import Heard, InteractionEnv
 
 LINEARIZABILITY = "linearizability"
 CLAIM = "claim"
 ASSERTION = "in-node assertion"
 
 
-def judge_schedule(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def check_schedule(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Run a directed schedule on the mutants that it names, and again on correct nodes.
 
     Return the names of the rules broken in the first run, and of those broken in the second.
     """
-    wrong, right = JudgedWorld(), JudgedWorld(obeys_rules=False)
+    wrong, right = CheckedEnv(), CheckedEnv(obeys_rules=False)
     for stanza in parse(schedule):
         wrong.handle(stanza)
         right.handle(stanza)
     return findings(wrong), findings(right)
 
 
-class JudgedWorld(DirectedWorld):
+class CheckedEnv(InteractionEnv):
     """A directed world with an additional command: ``judge`` prints all findings."""
 
     def handle(self, stanza: Stanza) -> str:
-        if stanza.words == ["judge"]:
+        if stanza.argv == ["judge"]:
             return ", ".join(findings(self)) or "nothing"
         return super().handle(stanza)
 
 
-def findings(world: DirectedWorld) -> tuple[str, ...]:
-    """Return the names of the rules that were broken in ``world``, Raft's invariants first."""
-    found = list(_broken_invariants(world))
-    if any(_violations(world)):
+def findings(env: InteractionEnv) -> tuple[str, ...]:
+    """Return the names of the rules that were broken in ``env``, Raft's invariants first."""
+    found = list(_broken_invariants(env))
+    if any(_violations(env)):
         found.append(ASSERTION)
-    if not is_linearizable(operations(world)):
+    if not is_linearizable(operations(env)):
         found.append(LINEARIZABILITY)
-    if world.complaints:
+    if env.complaints:
         found.append(CLAIM)
     return tuple(found)
 
@@ -71,16 +71,16 @@ def findings(world: DirectedWorld) -> tuple[str, ...]:
 # --- what the nodes did --------------------------------------------------------------------
 
 
-def _broken_invariants(world: DirectedWorld) -> Iterator[str]:
-    traces = {name: actor.trace for name, actor in world.actors.items()}
+def _broken_invariants(env: InteractionEnv) -> Iterator[str]:
+    traces = {name: actor.trace for name, actor in env.actors.items()}
     verdict = check_traces(traces, budget=Budget())
     if isinstance(verdict, Invalid):
         for anomaly in verdict.anomalies:
             yield anomaly.kind
 
 
-def _violations(world: DirectedWorld) -> Iterator[str]:
-    for actor in world.actors.values():
+def _violations(env: InteractionEnv) -> Iterator[str]:
+    for actor in env.actors.values():
         for event in actor.trace:
             if isinstance(event, trace.Stopped) and event.reason.startswith("invariant violated"):
                 yield event.reason
@@ -103,14 +103,14 @@ class DirectedOperation:
     answer: tuple[object, ...] | None
 
 
-def operations(world: DirectedWorld) -> list[DirectedOperation]:
+def operations(env: InteractionEnv) -> list[DirectedOperation]:
     """Return the operations of all clients, except those that were certainly not executed.
 
     Writes with the same ``Session`` (client and sequence number) are retries of one operation.
     Reads count only if they were answered, and asked for linearizable or lease consistency.
     """
     transmissions: dict[object, list[Heard]] = {}
-    for heard in world.asked:
+    for heard in env.requests:
         body = heard.message.body
         match body:
             case PutEntries(session=session):
@@ -121,7 +121,7 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
                 pass
     found = []
     for name, requested in transmissions.items():
-        answers = [h for sent in requested for h in _answers(world, name, sent.message)]
+        answers = [h for sent in requested for h in _answers(env, name, sent.message)]
         definite = [h for h in answers if isinstance(_result_of(h), Results | Values)]
         refused = [h for h in answers if isinstance(_result_of(h), NotLeader | Unavailable)]
         body = requested[0].message.body
@@ -138,8 +138,8 @@ def operations(world: DirectedWorld) -> list[DirectedOperation]:
     return found
 
 
-def _answers(world: DirectedWorld, name: object, requested: Message) -> Iterator[Heard]:
-    for heard in world.answered:
+def _answers(env: InteractionEnv, name: object, requested: Message) -> Iterator[Heard]:
+    for heard in env.answered:
         reply = heard.message
         if isinstance(reply.body, AckEntries):
             if reply.body.session == name and isinstance(name, Session):

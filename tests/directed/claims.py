@@ -20,7 +20,7 @@ from tests.directed.transcript import TranscriptError
 
 
 def broken_claim(
-    words: list[str], up: Mapping[str, Status], waiting_at: Callable[[str], int]
+    args: list[str], up: Mapping[str, Status], waiting_at: Callable[[str], int]
 ) -> str | None:
     """Return why the claim does not hold, or ``None`` if it does.
 
@@ -30,7 +30,7 @@ def broken_claim(
         TranscriptError: There is no such claim.
     """
     leaders = [node for node, status in up.items() if status.role == "leader"]
-    match words:
+    match args:
         case ["leader", node]:
             return None if leaders == [node] else f"{node} should lead, not {_names(leaders)}"
         case ["no", "leader", node]:
@@ -51,7 +51,7 @@ def broken_claim(
             waiting = waiting_at(node)
             return f"{waiting} requests wait at {node}" if waiting > int(number) else None
         case _:
-            raise TranscriptError(f"unknown claim: {' '.join(words)}")
+            raise TranscriptError(f"unknown claim: {' '.join(args)}")
 
 
 def _not_converged(up: Mapping[str, Status], leaders: list[str]) -> str | None:

@@ -23,22 +23,22 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from tests.directed.transcript import TranscriptError
 
 
-def split_deadline(words: list[str]) -> tuple[list[str], Nanos | None]:
-    """Split a trailing ``within MS`` off ``words``; return the rest and the nanoseconds, if any."""
-    match words:
+def split_deadline(args: list[str]) -> tuple[list[str], Nanos | None]:
+    """Split a trailing ``within MS`` off ``args``; return the rest and the nanoseconds, if any."""
+    match args:
         case [*rest, "within", milliseconds]:
             return rest, Nanos(int(milliseconds) * MS)
         case _:
-            return words, None
+            return args, None
 
 
-def commands(words: Sequence[str]) -> tuple[Command, ...]:
+def commands(args: Sequence[str]) -> tuple[Command, ...]:
     """Parse the commands of one request, which are separated by ``+``."""
-    return tuple(_command(part.split()) for part in " ".join(words).split(" + "))
+    return tuple(_command(part.split()) for part in " ".join(args).split(" + "))
 
 
-def _command(words: Sequence[str]) -> Command:
-    match words:
+def _command(args: Sequence[str]) -> Command:
+    match args:
         case ["put", assignment]:
             key, written = assignment.split("=")
             return Put(key, _scalar(written))
@@ -61,7 +61,7 @@ def _command(words: Sequence[str]) -> Command:
         case ["txn", *micro]:
             return Txn(tuple(map(_micro, micro)))
         case _:
-            raise TranscriptError(f"unknown write: {' '.join(words)}")
+            raise TranscriptError(f"unknown write: {' '.join(args)}")
 
 
 def _micro(word: str) -> Get | Put | Append:

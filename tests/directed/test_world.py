@@ -10,19 +10,19 @@ from tests.directed.transcript import (
     parse,
     replay,
 )
-from tests.directed.world import DirectedWorld
+from tests.directed.world import InteractionEnv
 
 
-def played(script: str) -> DirectedWorld:
+def played(script: str) -> InteractionEnv:
     """Make a world and execute the commands of ``script``, one a line."""
-    world = DirectedWorld()
+    env = InteractionEnv()
     for line in script.strip().splitlines():
-        world.handle(Stanza((), line.strip(), ""))
-    return world
+        env.handle(Stanza((), line.strip(), ""))
+    return env
 
 
-def said(world: DirectedWorld, command: str) -> str:
-    return world.handle(Stanza((), command, ""))
+def output_of(env: InteractionEnv, command: str) -> str:
+    return env.handle(Stanza((), command, ""))
 
 
 LED = """
@@ -34,7 +34,7 @@ LED = """
 def test_unknown_names_are_refused() -> None:
     for command in ("jump n0", "claim peace", "put n0 alice#1 shout x", "rules n0 no-such-bug"):
         with pytest.raises(TranscriptError):
-            said(played(LED), command)
+            output_of(played(LED), command)
 
 
 def test_a_transcript_without_its_line_is_refused() -> None:
@@ -47,7 +47,7 @@ def test_a_replay_has_what_came_out_in_place_of_what_was_written() -> None:
 
 
 @pytest.mark.parametrize(
-    ("claim", "spoilt_by"),
+    ("claim", "broken_by"),
     [
         ("leader n0", "crash n0"),
         ("no leader n1", "elect n1 n2"),
@@ -59,61 +59,61 @@ def test_a_replay_has_what_came_out_in_place_of_what_was_written() -> None:
         ("waiting n0 0", "put n0 alice#1 put x=1"),
     ],
 )
-def test_a_claim_holds_until_it_is_spoilt(claim: str, spoilt_by: str) -> None:
-    world = played(LED)
-    assert said(world, f"claim {claim}") == ""
-    assert world.complaints == []
-    said(world, spoilt_by)
-    assert said(world, f"claim {claim}").startswith("broken: ")
-    assert len(world.complaints) == 1
+def test_a_claim_holds_until_it_is_broken(claim: str, broken_by: str) -> None:
+    env = played(LED)
+    assert output_of(env, f"claim {claim}") == ""
+    assert env.complaints == []
+    output_of(env, broken_by)
+    assert output_of(env, f"claim {claim}").startswith("broken: ")
+    assert len(env.complaints) == 1
 
 
 def test_a_slow_disk_holds_a_node_up_until_it_is_done() -> None:
-    world = played(LED + "slow n1\n isolate n2\n put n0 alice#1 put x=1\n stabilize")
-    assert said(world, "claim waiting n0 0")
-    said(world, "sync n1")
-    said(world, "stabilize")
-    assert not said(world, "claim waiting n0 0")
+    env = played(LED + "slow n1\n isolate n2\n put n0 alice#1 put x=1\n stabilize")
+    assert output_of(env, "claim waiting n0 0")
+    output_of(env, "sync n1")
+    output_of(env, "stabilize")
+    assert not output_of(env, "claim waiting n0 0")
 
 
 def test_a_crash_loses_what_a_slow_disk_was_writing() -> None:
-    world = played(LED + "slow n1\n put n0 alice#1 put x=1\n deliver n0->n1\n crash n1")
-    assert "last=1/1" in said(world, "restart n1")
+    env = played(LED + "slow n1\n put n0 alice#1 put x=1\n deliver n0->n1\n crash n1")
+    assert "last=1/1" in output_of(env, "restart n1")
 
 
 def test_a_failed_sync_stops_a_node() -> None:
-    world = played(LED + "fail n1\n put n0 alice#1 put x=1\n deliver n0->n1")
-    assert said(world, "claim up n1")
+    env = played(LED + "fail n1\n put n0 alice#1 put x=1\n deliver n0->n1")
+    assert output_of(env, "claim up n1")
 
 
 def test_a_node_does_not_start_from_a_damaged_disk() -> None:
-    world = played(LED + "crash n1\n damage n1 1")
-    assert "stops: entry 1 is damaged" in said(world, "restart n1")
-    assert said(world, "claim up n1")
+    env = played(LED + "crash n1\n damage n1 1")
+    assert "stops: entry 1 is damaged" in output_of(env, "restart n1")
+    assert output_of(env, "claim up n1")
 
 
 def test_a_crash_may_come_before_an_effect_that_is_counted() -> None:
-    world = played(LED + "crash n1 before persist 2\n put n0 alice#1 put x=1\n deliver n0->n1")
-    assert not said(world, "claim up n1")
-    said(world, "put n0 alice#2 put x=2")
-    said(world, "stabilize")
-    assert said(world, "claim up n1")
+    env = played(LED + "crash n1 before persist 2\n put n0 alice#1 put x=1\n deliver n0->n1")
+    assert not output_of(env, "claim up n1")
+    output_of(env, "put n0 alice#2 put x=2")
+    output_of(env, "stabilize")
+    assert output_of(env, "claim up n1")
 
 
 def test_several_commands_make_one_request() -> None:
-    world = played(LED)
-    assert "append [1/2 put x=1 + append y 2]" in said(world, "put n0 a#1 put x=1 + append y 2")
+    env = played(LED)
+    assert "append [1/2 put x=1 + append y 2]" in output_of(env, "put n0 a#1 put x=1 + append y 2")
 
 
 def test_times_repeats_its_steps() -> None:
-    world = played(LED + "times 3 tick n1 100; deliver n1->n0")
-    assert "n1:1." in said(world, "gossip n0")
-    assert len(world.actors["n1"].trace) == len(world.actors["n2"].trace)
+    env = played(LED + "times 3 tick n1 100; deliver n1->n0")
+    assert "n1:1." in output_of(env, "gossip n0")
+    assert len(env.actors["n1"].trace) == len(env.actors["n2"].trace)
 
 
 def test_correct_nodes_play_a_part_that_asks_for_a_bug() -> None:
     for obeys, expected in ((True, "broken: n1 is down"), (False, "")):
-        world = DirectedWorld(obeys_rules=obeys)
+        env = InteractionEnv(obeys_rules=obeys)
         for line in ("rules n1 crashes-without-leader", "nodes 3", "put n1 alice#1 put x=1"):
-            said(world, line)
-        assert said(world, "claim up n1") == expected
+            output_of(env, line)
+        assert output_of(env, "claim up n1") == expected

@@ -25,7 +25,7 @@ class Stanza:
     expected: str
 
     @property
-    def words(self) -> list[str]:
+    def argv(self) -> list[str]:
         return self.command.split()
 
 

@@ -102,7 +102,7 @@ class Heard:
     message: Message
 
 
-class DirectedWorld:
+class InteractionEnv:
     """A cluster in which no time passes and no message moves unless a command says so.
 
     A schedule plants a bug in a node with the command ``rules NODE BUG``. Pass
@@ -110,8 +110,8 @@ class DirectedWorld:
     Nodes that have no planted bug get their ``Rules`` from the factory passed as ``rules``.
 
     Attributes:
-        asked, answered: The requests of clients and the replies to them, in order, since the last
-            ``anew`` command.
+        requests, answered: The requests of clients and the replies to them, in order, since the
+            last ``anew`` command.
         complaints: The assertions (``claim`` commands) that did not hold.
     """
 
@@ -120,8 +120,8 @@ class DirectedWorld:
         self._obeys_rules = obeys_rules
         self._do_anew([])
 
-    def _do_anew(self, words: list[str]) -> None:
-        del words
+    def _do_anew(self, args: list[str]) -> None:
+        del args
         # Every message leaves as soon as there is a reason for it, unless ``option`` changes that.
         self.config = NodeConfig(
             id=NodeId("n0"), members=(NodeId("n0"),), commit_news_delay_ns=Nanos(0)
@@ -139,21 +139,21 @@ class DirectedWorld:
         self._requests = 0
         self._moments = 0
         self._message_bytes_max: int | None = None
-        self.asked: list[Heard] = []
+        self.requests: list[Heard] = []
         self.answered: list[Heard] = []
         self.complaints: list[str] = []
 
     def handle(self, stanza: Stanza) -> str:
         """Run the command of ``stanza`` and return everything that happened, as text."""
         self._lines, self._heading = [], ""
-        command, *words = stanza.words
+        command, *args = stanza.argv
         handler = getattr(self, f"_do_{command}", None)
         if handler is None:
             raise TranscriptError(f"unknown command: {stanza.command}")
-        handler(words)
+        handler(args)
         return "\n".join(self._lines)
 
-    def say(self, line: str, *, chatter: bool = False) -> None:
+    def print_line(self, line: str, *, chatter: bool = False) -> None:
         """Add ``line`` to the output, after any pending heading.
 
         A line marked as ``chatter`` is shown only in verbose mode.
@@ -175,7 +175,7 @@ class DirectedWorld:
         if message.target not in self.actors:
             self.answered.append(Heard(self.moment(), message))
         elif self._is_too_large(message):
-            self.say("  (too large to be sent)")
+            self.print_line("  (too large to be sent)")
         else:
             self.in_flight.append(message)
 
@@ -187,25 +187,25 @@ class DirectedWorld:
 
     # --- building --------------------------------------------------------------
 
-    def _do_rules(self, words: list[str]) -> None:
-        node, mutant = words
+    def _do_rules(self, args: list[str]) -> None:
+        node, mutant = args
         if mutant not in CATALOGUE:
             raise TranscriptError(f"no such bug: {mutant}")
         if self._obeys_rules:
             self._mutants[node] = mutant
         self._lines.append(CATALOGUE[mutant].summary)
 
-    def _do_option(self, words: list[str]) -> None:
-        name, number = words
+    def _do_option(self, args: list[str]) -> None:
+        name, number = args
         if name not in {field.name for field in fields(NodeConfig)}:
             raise TranscriptError(f"no such option: {name}")
         self._options[name] = int(number)
 
-    def _do_limit(self, words: list[str]) -> None:
-        self._message_bytes_max = int(words[0])
+    def _do_limit(self, args: list[str]) -> None:
+        self._message_bytes_max = int(args[0])
 
-    def _do_disk(self, words: list[str]) -> None:
-        node, *facts = words
+    def _do_disk(self, args: list[str]) -> None:
+        node, *facts = args
         known = dict(fact.split("=", 1) for fact in facts)
         terms = [Term(int(term)) for term in known.get("log", "").split(",") if term]
         log = tuple(
@@ -222,8 +222,8 @@ class DirectedWorld:
         hard = HardState(term=Term(int(known.get("term", "0"))), vote=vote, commit=commit)
         self._disks[node] = DurableState(hard, log)
 
-    def _do_nodes(self, words: list[str]) -> None:
-        members = tuple(NodeId(f"n{i}") for i in range(int(words[0])))
+    def _do_nodes(self, args: list[str]) -> None:
+        members = tuple(NodeId(f"n{i}") for i in range(int(args[0])))
         self.config = replace(
             self.config,
             members=members,
@@ -237,8 +237,8 @@ class DirectedWorld:
             self._heading = node
             self.actors[node].start()
 
-    def _do_join(self, words: list[str]) -> None:
-        node = NodeId(words[0])
+    def _do_join(self, args: list[str]) -> None:
+        node = NodeId(args[0])
         actor = Actor(self, node, self._disks.get(node, DurableState()))
         actor.mutant = self._mutants.get(node)
         actor.time = max(other.time for other in self.actors.values())
@@ -248,31 +248,31 @@ class DirectedWorld:
 
     # --- time ------------------------------------------------------------------
 
-    def _do_wait(self, words: list[str]) -> None:
-        for actor in self._named(words[:-1]):
-            actor.time = Nanos(actor.time + int(words[-1]) * MS)
+    def _do_wait(self, args: list[str]) -> None:
+        for actor in self._named(args[:-1]):
+            actor.time = Nanos(actor.time + int(args[-1]) * MS)
 
-    def _do_tick(self, words: list[str]) -> None:
-        for actor in self._named(words[:-1]):
-            actor.time = Nanos(actor.time + int(words[-1]) * MS)
+    def _do_tick(self, args: list[str]) -> None:
+        for actor in self._named(args[:-1]):
+            actor.time = Nanos(actor.time + int(args[-1]) * MS)
             self._heading = actor.node
             if actor.alive:
                 actor.tick()
 
-    def _do_run(self, words: list[str]) -> None:
+    def _do_run(self, args: list[str]) -> None:
         interval = self.config.heartbeat_interval_ns // MS
-        for _ in range(int(words[0]) // interval):
+        for _ in range(int(args[0]) // interval):
             self._do_tick([str(interval)])
             self._do_stabilize([])
 
-    def _do_campaign(self, words: list[str]) -> None:
+    def _do_campaign(self, args: list[str]) -> None:
         timeout = self.config.election_timeout_max_ns // MS
-        self._do_tick([*words, str(timeout)])
+        self._do_tick([*args, str(timeout)])
 
-    def _do_elect(self, words: list[str]) -> None:
+    def _do_elect(self, args: list[str]) -> None:
         forgets = self.config.election_timeout_min_ns // MS
-        node, *others = words
-        among = words if others else []
+        node, *others = args
+        among = args if others else []
         self._do_tick([*among, str(self.config.heartbeat_interval_ns // MS)])
         self._do_stabilize(among)
         self._do_wait([*among, str(forgets)])
@@ -281,8 +281,8 @@ class DirectedWorld:
 
     # --- clients ---------------------------------------------------------------
 
-    def _do_put(self, words: list[str]) -> None:
-        node, name, *rest = words
+    def _do_put(self, args: list[str]) -> None:
+        node, name, *rest = args
         rest, expires_in = split_deadline(rest)
         address = None
         if "to" in rest:
@@ -292,23 +292,23 @@ class DirectedWorld:
         session = Session(ClientId(client), int(sequence))
         self._request(node, PutEntries(session, commands(rest), address, expires_in))
 
-    def _do_read(self, words: list[str]) -> None:
-        node, *rest = words
+    def _do_read(self, args: list[str]) -> None:
+        node, *rest = args
         keys, expires_in = split_deadline(rest)
         consistency = Consistency.LINEARIZABLE
         if keys[-1] in {Consistency.LOCAL.value, Consistency.LEASE.value}:
             consistency = Consistency(keys.pop())
         self._request(node, ReadKeys(tuple(keys), consistency, expires_in))
 
-    def _do_add(self, words: list[str]) -> None:
-        self._request(words[0], AddServer(NodeId(words[1]), f"host-of-{words[1]}"), "admin")
+    def _do_add(self, args: list[str]) -> None:
+        self._request(args[0], AddServer(NodeId(args[1]), f"host-of-{args[1]}"), "admin")
 
-    def _do_remove(self, words: list[str]) -> None:
-        self._request(words[0], RemoveServer(NodeId(words[1])), "admin")
+    def _do_remove(self, args: list[str]) -> None:
+        self._request(args[0], RemoveServer(NodeId(args[1])), "admin")
 
-    def _do_transfer(self, words: list[str]) -> None:
-        target = NodeId(words[1]) if len(words) > 1 else None
-        self._request(words[0], TransferLeadership(target), "admin")
+    def _do_transfer(self, args: list[str]) -> None:
+        target = NodeId(args[1]) if len(args) > 1 else None
+        self._request(args[0], TransferLeadership(target), "admin")
 
     def _request(self, node: str, body: ClientRequest, client: str = "reader") -> None:
         self._requests += 1
@@ -317,32 +317,32 @@ class DirectedWorld:
         request = RequestId(self._requests)
         self._heading = node
         message = Message(client, node, request, Term(0), (), body)
-        self.asked.append(Heard(self.moment(), message))
+        self.requests.append(Heard(self.moment(), message))
         self.actors[node].receive(message)
 
     # --- messages --------------------------------------------------------------
 
-    def _do_deliver(self, words: list[str]) -> None:
-        for message in self._take(words):
+    def _do_deliver(self, args: list[str]) -> None:
+        for message in self._take(args):
             self._deliver(message)
 
-    def _do_drop(self, words: list[str]) -> None:
-        for message in self._take(words):
+    def _do_drop(self, args: list[str]) -> None:
+        for message in self._take(args):
             chatter = isinstance(message.body, CHATTER)
-            self.say(f"lost: {describe.message(message)}", chatter=chatter)
+            self.print_line(f"lost: {describe.message(message)}", chatter=chatter)
 
-    def _do_repeat(self, words: list[str]) -> None:
-        messages = self._take(words)
+    def _do_repeat(self, args: list[str]) -> None:
+        messages = self._take(args)
         for message in messages:
             self._deliver(message)
         self.in_flight.extend(messages)
 
-    def _do_stabilize(self, words: list[str]) -> None:
+    def _do_stabilize(self, args: list[str]) -> None:
         """Deliver messages, the oldest first, until none is left.
 
         The messages run out eventually, because nodes start nothing new while time stands still.
         """
-        among = set(words) or set(self.actors)
+        among = set(args) or set(self.actors)
         for _ in range(DELIVERIES_MAX):
             message = next(
                 (
@@ -358,11 +358,11 @@ class DirectedWorld:
             self._deliver(message)
         raise TranscriptError(f"stabilize: messages still flow after {DELIVERIES_MAX} deliveries")
 
-    def _do_hold(self, words: list[str]) -> None:
-        (self._held,) = words
+    def _do_hold(self, args: list[str]) -> None:
+        (self._held,) = args
 
-    def _do_release(self, words: list[str]) -> None:
-        del words
+    def _do_release(self, args: list[str]) -> None:
+        del args
         self._held = ""
 
     def _deliver(self, message: Message) -> None:
@@ -371,19 +371,19 @@ class DirectedWorld:
         text = describe.message(message).removeprefix(f"{message.source}->{message.target} ")
         if (message.source, message.target) in self.cuts or not actor.alive:
             self._heading = ""
-            self.say(f"{message.target} x- {message.source} {text}", chatter=chatter)
+            self.print_line(f"{message.target} x- {message.source} {text}", chatter=chatter)
             return
         self._heading = f"{message.target} <- {message.source} {text}"
         if not chatter:
-            self.say_heading()
+            self.print_heading()
         actor.receive(message)
 
-    def say_heading(self) -> None:
+    def print_heading(self) -> None:
         self._lines.append(self._heading)
         self._heading = ""
 
-    def _take(self, words: Sequence[str]) -> list[Message]:
-        where, kind = [*words, "", ""][:2]
+    def _take(self, args: Sequence[str]) -> list[Message]:
+        where, kind = [*args, "", ""][:2]
         taken = [
             message
             for message in self.in_flight
@@ -395,70 +395,70 @@ class DirectedWorld:
 
     # --- faults ----------------------------------------------------------------
 
-    def _do_cut(self, words: list[str]) -> None:
-        if len(words) == 1:
-            source, target = words[0].split("->")
+    def _do_cut(self, args: list[str]) -> None:
+        if len(args) == 1:
+            source, target = args[0].split("->")
             self.cuts.add((source, target))
         else:
-            first, second = words
+            first, second = args
             self.cuts |= {(first, second), (second, first)}
 
-    def _do_isolate(self, words: list[str]) -> None:
+    def _do_isolate(self, args: list[str]) -> None:
         for other in self.actors:
-            self.cuts |= {(words[0], other), (other, words[0])}
+            self.cuts |= {(args[0], other), (other, args[0])}
 
-    def _do_heal(self, words: list[str]) -> None:
-        del words
+    def _do_heal(self, args: list[str]) -> None:
+        del args
         self.cuts.clear()
 
-    def _do_crash(self, words: list[str]) -> None:
-        actor = self.actors[words[0]]
-        if "before" in words:
-            _, _, effect, *count = words
+    def _do_crash(self, args: list[str]) -> None:
+        actor = self.actors[args[0]]
+        if "before" in args:
+            _, _, effect, *count = args
             actor.trap = (effect, int(count[0]) if count else 1)
         else:
             self._heading = actor.node
             actor.crash()
 
-    def _do_restart(self, words: list[str]) -> None:
-        self._heading = words[0]
-        self.actors[words[0]].start()
+    def _do_restart(self, args: list[str]) -> None:
+        self._heading = args[0]
+        self.actors[args[0]].start()
 
-    def _do_finish(self, words: list[str]) -> None:
-        self._heading = words[0]
-        self.actors[words[0]].finish()
+    def _do_finish(self, args: list[str]) -> None:
+        self._heading = args[0]
+        self.actors[args[0]].finish()
 
-    def _do_wipe(self, words: list[str]) -> None:
-        actor = self.actors[words[0]]
+    def _do_wipe(self, args: list[str]) -> None:
+        actor = self.actors[args[0]]
         actor.disk = DurableState(HardState(Incarnation(1000), recovering=True))
 
-    def _do_damage(self, words: list[str]) -> None:
-        self.actors[words[0]].damaged = LogIndex(int(words[1]))
+    def _do_damage(self, args: list[str]) -> None:
+        self.actors[args[0]].damaged = LogIndex(int(args[1]))
 
-    def _do_fail(self, words: list[str]) -> None:
-        self.actors[words[0]].sync_fails = True
+    def _do_fail(self, args: list[str]) -> None:
+        self.actors[args[0]].sync_fails = True
 
-    def _do_slow(self, words: list[str]) -> None:
-        self.actors[words[0]].slow = True
+    def _do_slow(self, args: list[str]) -> None:
+        self.actors[args[0]].slow = True
 
-    def _do_sync(self, words: list[str]) -> None:
-        self._heading = words[0]
-        self.actors[words[0]].sync()
+    def _do_sync(self, args: list[str]) -> None:
+        self._heading = args[0]
+        self.actors[args[0]].sync()
 
-    def _do_image(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_image(self, args: list[str]) -> None:
+        for actor in self._named(args):
             snapshot = None if actor.host is None else actor.host.node.snapshot
             what = "no snapshot" if snapshot is None else describe.snapshot(snapshot)
             self._lines.append(f"{actor.node} {what}")
 
-    def _do_quietly(self, words: list[str]) -> None:
-        command, *rest = words
+    def _do_quietly(self, args: list[str]) -> None:
+        command, *rest = args
         getattr(self, f"_do_{command}")(rest)
         self._lines.clear()
         self._do_status([])
 
-    def _do_times(self, words: list[str]) -> None:
-        number, *rest = words
+    def _do_times(self, args: list[str]) -> None:
+        number, *rest = args
         steps = [step.split() for step in " ".join(rest).split(";")]
         for _ in range(int(number)):
             for command, *of_it in steps:
@@ -470,18 +470,18 @@ class DirectedWorld:
 
     def _waiting_at(self, node: str) -> int:
         answered = {(heard.message.target, heard.message.request) for heard in self.answered}
-        requested = [heard.message for heard in self.asked if heard.message.target == node]
+        requested = [heard.message for heard in self.requests if heard.message.target == node]
         return sum((message.source, message.request) not in answered for message in requested)
 
-    def _do_claim(self, words: list[str]) -> None:
+    def _do_claim(self, args: list[str]) -> None:
         up = {str(name): one.host.node.status for name, one in self.actors.items() if one.host}
-        broken = broken_claim(words, up, self._waiting_at)
+        broken = broken_claim(args, up, self._waiting_at)
         if broken is not None:
             self.complaints.append(broken)
             self._lines.append(f"broken: {broken}")
 
-    def _do_log(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_log(self, args: list[str]) -> None:
+        for actor in self._named(args):
             if actor.host is None:
                 self._lines.append(f"{actor.node} is down")
                 continue
@@ -491,39 +491,39 @@ class DirectedWorld:
             rest = [describe_entry(entry) for entry in node.log if entry.index > commit]
             self._lines.append(f"{actor.node} {', '.join(held)} | {', '.join(rest)}".rstrip())
 
-    def _do_status(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_status(self, args: list[str]) -> None:
+        for actor in self._named(args):
             status = "down" if actor.host is None else describe_status(actor.host.node.status)
             self._lines.append(f"{actor.node} {status}")
 
-    def _do_suspects(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_suspects(self, args: list[str]) -> None:
+        for actor in self._named(args):
             if actor.host is not None:
                 suspected = actor.host.node.status.suspected
                 self._lines.append(f"{actor.node} suspects {', '.join(suspected) or '-'}")
 
-    def _do_members(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_members(self, args: list[str]) -> None:
+        for actor in self._named(args):
             if actor.host is not None:
                 members = describe_membership(actor.host.node.membership)
                 self._lines.append(f"{actor.node} {members}")
 
-    def _do_gossip(self, words: list[str]) -> None:
-        for actor in self._named(words):
+    def _do_gossip(self, args: list[str]) -> None:
+        for actor in self._named(args):
             if actor.host is not None:
                 self._lines.extend(map(describe.record, actor.host.node.status.records))
 
-    def _do_flight(self, words: list[str]) -> None:
-        del words
+    def _do_flight(self, args: list[str]) -> None:
+        del args
         self._lines.extend(map(describe.message, self.in_flight))
 
-    def _do_verbose(self, words: list[str]) -> None:
-        del words
+    def _do_verbose(self, args: list[str]) -> None:
+        del args
         self.verbose = True
 
-    def _do_terse(self, words: list[str]) -> None:
-        del words
+    def _do_terse(self, args: list[str]) -> None:
+        del args
         self.verbose = False
 
-    def _named(self, words: Sequence[str]) -> list[Actor]:
-        return [self.actors[word] for word in words] or list(self.actors.values())
+    def _named(self, args: Sequence[str]) -> list[Actor]:
+        return [self.actors[word] for word in args] or list(self.actors.values())

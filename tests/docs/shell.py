@@ -53,7 +53,7 @@ _BLOCK: Final = re.compile(
 class ShellCommand:
     """A command, its expected exit code, and the reason why it is not run, if there is one."""
 
-    words: tuple[str, ...]
+    argv: tuple[str, ...]
     code: int = 0
     exemption: str = ""
 
@@ -81,26 +81,26 @@ def steps_of(page: str) -> Iterator[ShellCommand | ShownFile]:
             reason = note.partition("not run: ")[2]
             assert reason, f"{note!r} is neither 'exit N' nor 'not run: REASON'"
         codes *= len(commands) if len(codes) == 1 else 1
-        for words, code in zip(commands, codes, strict=True):
-            yield ShellCommand(words, code, reason or _look_up(words, EXEMPT))
+        for args, code in zip(commands, codes, strict=True):
+            yield ShellCommand(args, code, reason or _look_up(args, EXEMPT))
 
 
-def shortened(words: tuple[str, ...]) -> tuple[str, ...]:
+def shortened(args: tuple[str, ...]) -> tuple[str, ...]:
     """Append the command's ``LIMITS``; the last value of an option wins."""
-    limits = _look_up(words, LIMITS).split()
-    divider = ["--"] if limits and words[0] == "nox" and "--" not in words else []
-    return (*words, *divider, *limits)
+    limits = _look_up(args, LIMITS).split()
+    divider = ["--"] if limits and args[0] == "nox" and "--" not in args else []
+    return (*args, *divider, *limits)
 
 
 def _commands_in(text: str, language: str) -> Iterator[tuple[str, ...]]:
     for line in text.replace("\\\n", "").splitlines():
         if language == "sh" or line.startswith("$ "):
             for part in line.removeprefix("$ ").split(" && "):
-                if words := shlex.split(part.removeprefix(".venv/bin/"), comments=True):
-                    yield tuple(words)
+                if args := shlex.split(part.removeprefix(".venv/bin/"), comments=True):
+                    yield tuple(args)
 
 
-def _look_up(words: tuple[str, ...], table: dict[str, str]) -> str:
+def _look_up(args: tuple[str, ...], table: dict[str, str]) -> str:
     """Return the value of the first pattern in ``table`` that matches the command, or ""."""
-    line = f"{' '.join(words)} "
+    line = f"{' '.join(args)} "
     return next((value for pattern, value in table.items() if re.match(pattern, line)), "")

@@ -22,7 +22,7 @@ from tests.processes import ROOT
 
 PAGE = ROOT / "docs" / "campaigns.md"
 TYPES = {kind.__name__: kind for kind in (Spec, CampaignBudget, Matrix, KnownFailure)}
-WORDS = {
+TYPE_NAMES = {
     str: "text",
     int: "integer",
     float: "number",
@@ -43,19 +43,19 @@ def table_of(kind: Any) -> Iterator[str]:
             default = "required" if field.required else None
             if field.default not in (NODEFAULT, None, "", ()):
                 default = json.dumps(field.default).removesuffix(".0")
-            message = words_for(field.type) + (f" ({default})" if default else "")
+            message = describe_type(field.type) + (f" ({default})" if default else "")
             yield f"| `{field.name}` | {message} | {meanings[field.name]} |"
     if kind is Matrix:
         names = ", ".join(f"`{field.name}`" for field in fields if field.name in options)
         yield from ("", f"It also takes a value or a list for {names}.")
 
 
-def words_for(kind: Any) -> str:
+def describe_type(kind: Any) -> str:
     if get_origin(kind) is Literal:
         return " or ".join(map(json.dumps, get_args(kind)))
     if get_origin(kind) is UnionType:
-        return " or ".join(words_for(one) for one in get_args(kind) if one is not NoneType)
-    return WORDS[get_origin(kind) or kind]
+        return " or ".join(describe_type(one) for one in get_args(kind) if one is not NoneType)
+    return TYPE_NAMES[get_origin(kind) or kind]
 
 
 def test_the_page_has_every_field(golden: GoldenFiles) -> None:

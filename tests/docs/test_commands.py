@@ -33,8 +33,8 @@ def name_of(page: Path) -> str:
     return page.relative_to(ROOT).as_posix()
 
 
-def execute(words: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[str]:
-    match words:
+def execute(args: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[str]:
+    match args:
         case (*command, ">", file):
             done = execute(tuple(command), folder)
             (folder / file).write_text(done.stdout, encoding="utf-8")
@@ -45,7 +45,7 @@ def execute(words: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess
             shutil.copy(ROOT / "noxfile.py", folder)
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     return subprocess.run(
-        words,
+        args,
         cwd=folder,
         env={**os.environ, "PATH": path, "PYTHONPATH": str(ROOT)},
         capture_output=True,
@@ -57,10 +57,10 @@ def execute(words: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess
 
 def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[str]:
     """Run a command; repeat a live run that must fail until it does: timing can hide a bug."""
-    words, over = shortened(command.words), deadline_after(TIMEOUT_S)
+    args, over = shortened(command.argv), deadline_after(TIMEOUT_S)
     while True:
-        done = execute(words, folder)
-        is_missed = words[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0)
+        done = execute(args, folder)
+        is_missed = args[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0)
         if not is_missed or over():
             return done
 
@@ -98,15 +98,15 @@ def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -
             (tmp_path / step.name).write_text(step.text, encoding="utf-8")
         elif not step.exemption:
             done = attempt(step, tmp_path)
-            assert done.returncode == step.code, (step.words, done.stdout, done.stderr)
+            assert done.returncode == step.code, (step.argv, done.stdout, done.stderr)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_commands_that_are_not_run_can_be_parsed(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     for step in steps_of(text):
-        if isinstance(step, ShellCommand) and step.exemption and step.words[0] == "hearsay":
-            parse(step.words[1:], values=True)
+        if isinstance(step, ShellCommand) and step.exemption and step.argv[0] == "hearsay":
+            parse(step.argv[1:], values=True)
     if page.name != "CHANGELOG.md":  # It also names the commands that were removed.
         for mention in _IN_PROSE.findall(text):
             parse(mention.split()[1:], values=False)

@@ -13,12 +13,12 @@ import pytest
 
 from hearsay.base.exit_codes import ExitCode
 from tests.commands import hearsay_here
-from tests.databases.maelstrom import MISTAKES, challenges, with_mistake
+from tests.databases.maelstrom import BUGS, challenges, with_bug
 from tests.processes import ROOT
 from tests.tidy.source_tree import parsed
 
 CHALLENGES = challenges()
-FOUND = {user_error: found for _, user_error, found in MISTAKES}
+FOUND = {user_error: found for _, user_error, found in BUGS}
 SHORT = ("--time", "1", "--rate", "200", "--faults", "none", "--seed", "1")
 
 
@@ -29,12 +29,12 @@ def test_every_challenge_has_a_command() -> None:
 def test_every_wrong_node_has_a_trial() -> None:
     wrong = parsed(ROOT / "examples" / "maelstrom" / "wrong.py").body
     assert {node.name for node in wrong if isinstance(node, ast.ClassDef)} == set(FOUND)
-    assert {name for name, _, _ in MISTAKES} <= set(CHALLENGES)
+    assert {name for name, _, _ in BUGS} <= set(CHALLENGES)
 
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    ("challenge", "mistake"),
+    ("challenge", "bug"),
     [
         ("1", ""),
         ("1", "EchoesInCapitals"),
@@ -43,10 +43,8 @@ def test_every_wrong_node_has_a_trial() -> None:
         pytest.param("6c", "", marks=pytest.mark.deep),
     ],
 )
-def test_a_short_run_catches_only_a_wrong_node(
-    tmp_path: Path, challenge: str, mistake: str
-) -> None:
-    arguments = with_mistake(CHALLENGES[challenge], mistake) if mistake else CHALLENGES[challenge]
+def test_a_short_run_catches_only_a_wrong_node(tmp_path: Path, challenge: str, bug: str) -> None:
+    arguments = with_bug(CHALLENGES[challenge], bug) if bug else CHALLENGES[challenge]
     done = hearsay_here("run", *shlex.split(arguments), *SHORT, "--store", tmp_path)
-    assert done.returncode == (ExitCode.INVALID if mistake else ExitCode.VALID), done
-    assert FOUND.get(mistake, "Valid") in done.stdout
+    assert done.returncode == (ExitCode.INVALID if bug else ExitCode.VALID), done
+    assert FOUND.get(bug, "Valid") in done.stdout

@@ -20,7 +20,7 @@ def row_of(cause: Cause) -> str:
         Tolerance.IN_RANDOM_RUNS: f"tolerated in a random run with faults; else {code}",
         Tolerance.IN_ANY_RUN: "tolerated",
     }
-    return f"| {cause.value} | {rule.meaning} | {run} | {campaign[rule.tolerance]} |"
+    return f"| {cause.value} | {rule.description} | {run} | {campaign[rule.tolerance]} |"
 
 
 def test_the_page_has_every_cause(golden: GoldenFiles) -> None:

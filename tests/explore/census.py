@@ -61,10 +61,10 @@ def with_rests(
     replaced = {members[node].term for node in group if members[node].leads}
     leaders = [rest for rest in rests if rest.leads]
     if replaced or leaders:
-        for place, node in enumerate(_order(members, group)):
+        for position, node in enumerate(_order(members, group)):
             heard = [known for known in after[node].heard if known[0] not in replaced]
             for leader in leaders:
-                report = leader.reports[place]
+                report = leader.reports[position]
                 if report is not None:
                     heard.append((leader.term, report))
             after[node] = after[node]._replace(heard=tuple(sorted(heard)))

@@ -72,7 +72,7 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
         return ExitCode.INVALID if broken else ExitCode.VALID
     explored = _explore(console, scope, chosen)
     if explored.broken:
-        _say_broken(console, scope, explored)
+        _print_violation(console, scope, explored)
         return ExitCode.INVALID
     verdict = _verdict(explored, is_full=explored.states >= chosen.states)
     message, style = style_verdict(verdict, verdict_message(verdict), chosen.bug)
@@ -87,7 +87,7 @@ def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored
     is_late = deadline_after(chosen.time)
     latest = Explored(states=1, macro_steps=0, steps=0)
 
-    def tell(explored: Explored) -> None:
+    def notify(explored: Explored) -> None:
         nonlocal latest
         latest = explored
         console.print(
@@ -100,7 +100,7 @@ def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored
     )
     with interrupted_once():
         try:
-            return Search(scope).run(lambda states: is_late() or states >= chosen.states, tell)
+            return Search(scope).run(lambda states: is_late() or states >= chosen.states, notify)
         except KeyboardInterrupt:
             console.print("interrupted", style="yellow")
             return latest
@@ -120,7 +120,7 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
     return Inconclusive(cause, f"search complete only to depth {explored.steps}; it saw {seen}")
 
 
-def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
+def _print_violation(console: Console, scope: Scope, explored: Explored) -> None:
     """Print the broken rule, the schedule that breaks it, and the command that shows it again."""
     console.print(f"Invalid: {explored.broken}", style=f"bold {COLOURS['invalid']}")
     if rule := rule_broken_by(explored.broken):
@@ -129,9 +129,9 @@ def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
     broken = _follow(console, scope, explored.schedule)
     if broken:
         console.print(f"The trace and history checkers confirm the violation: {', '.join(broken)}")
-    words = ["nox", "-s", "explore", "--", "--nodes", str(scope.nodes)]
-    words += [] if scope.mutant is None else ["--bug", scope.mutant.name]
-    console.print(f"again   {shlex.join([*words, '--replay', format_schedule(explored.schedule)])}")
+    args = ["nox", "-s", "explore", "--", "--nodes", str(scope.nodes)]
+    args += [] if scope.mutant is None else ["--bug", scope.mutant.name]
+    console.print(f"again   {shlex.join([*args, '--replay', format_schedule(explored.schedule)])}")
 
 
 def _follow(console: Console, scope: Scope, schedule: Sequence[MacroStep]) -> tuple[str, ...]:
@@ -141,4 +141,4 @@ def _follow(console: Console, scope: Scope, schedule: Sequence[MacroStep]) -> tu
         console.print(f"{number}. {describe_step(step)}", style="bold")
         for line in stage.play(step):
             console.print(f"   {line}")
-    return stage.judge()
+    return stage.check()

@@ -56,7 +56,7 @@ It is long enough for pending requests to time out, but far too short to start a
 """
 SILENCE: Final = Nanos(10_000_000 * MS)
 """A clock advance that makes a node forget whom it heard recently, and ends its lease promises."""
-PATIENCE: Final = Nanos(SILENCE * SILENCE)
+TIMEOUT: Final = Nanos(SILENCE * SILENCE)
 """A clock advance that exceeds every possible election timeout."""
 
 OPTIONS: Final = NodeConfig(
@@ -67,10 +67,10 @@ OPTIONS: Final = NodeConfig(
     pull_wait_ns=Nanos(0),
     commit_news_delay_ns=Nanos(0),
     election_timeout_min_ns=Nanos(SILENCE // 2),
-    election_timeout_max_ns=Nanos(PATIENCE // 2),
+    election_timeout_max_ns=Nanos(TIMEOUT // 2),
     entries_max=1,
     fanout=10,
-    suspicion_intervals=2 * PATIENCE,
+    suspicion_intervals=2 * TIMEOUT,
 )
 _RNG: Final = random.Random(0)
 """The random generator from which nodes draw their election timeouts.
@@ -148,7 +148,7 @@ class Participant:
         """Let the node time out: a leader then checks its quorum, and any other node campaigns."""
         if self._role == Role.LEADER.value:
             self.tick()  # A leader begins to watch its majority with its first tick.
-        self._pass(PATIENCE)
+        self._pass(TIMEOUT)
 
     def tick(self) -> None:
         """Advance the node's clock just enough for it to send heartbeats."""
@@ -164,12 +164,12 @@ class Participant:
         self._now, self._rest = Nanos(self._now + SILENCE), None
 
     def write(self) -> None:
-        self._ask(PutEntries(*request_for(self._disk.hard.term, len(self._log) + 1)))
+        self._request(PutEntries(*request_for(self._disk.hard.term, len(self._log) + 1)))
 
     def read(self) -> None:
-        self._ask(ReadKeys(("x",), Consistency.LINEARIZABLE))
+        self._request(ReadKeys(("x",), Consistency.LINEARIZABLE))
 
-    def _ask(self, body: PutEntries | ReadKeys) -> None:
+    def _request(self, body: PutEntries | ReadKeys) -> None:
         self.receive(Message("client", name_of(self.node), RequestId(1), Term(0), (), body))
 
     def receive(self, message: Message) -> None:
@@ -242,9 +242,9 @@ class Participant:
         self.sent = requested
 
     def _hear(self, peer: Number, report: Report, body: Body, counter: int) -> None:
-        name, life, term = name_of(peer), Incarnation(1), Term(report.term)
-        record = GossipRecord(name, life, counter, term, None, report.last, ORIGIN, None, ())
-        digest = Digest(name, life, counter, counter)
+        name, incarnation, term = name_of(peer), Incarnation(1), Term(report.term)
+        record = GossipRecord(name, incarnation, counter, term, None, report.last, ORIGIN, None, ())
+        digest = Digest(name, incarnation, counter, counter)
         request = RequestId(2**62)  # Higher than any real ID, so it answers any request.
         target = name_of(self.node)
         self.receive(Message(name, target, request, term, (record,), body, (digest,), hears=True))

@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""
 
-LIFE: Final = Incarnation(2)
+INCARNATION: Final = Incarnation(2)
 """The incarnation (number of starts) that is on every node's disk when a search step begins.
 
 It is 2 because 1 is reserved. The search rebuilds a leader's knowledge of its peers by feeding it
@@ -88,7 +88,7 @@ def log_of(entries: tuple[Entry, ...]) -> Log:
 
 
 def disk_of(node: Number, term: int, log: Log, *, voted: bool) -> DurableState:
-    hard = HardState(LIFE, Term(term), name_of(node) if voted else None)
+    hard = HardState(INCARNATION, Term(term), name_of(node) if voted else None)
     return DurableState(hard, tuple([_entry(index, slot) for index, slot in enumerate(log, 1)]))
 
 

@@ -18,11 +18,11 @@ from hearsay.system_under_test.gossip_raft.core.messages import Message, Request
 from hearsay.system_under_test.gossip_raft.core.state import Role
 from tests.directed import describe
 from tests.directed.actor import Actor
-from tests.directed.checking import JudgedWorld, findings
+from tests.directed.checking import CheckedEnv, findings
 from tests.explore.census import CensusNode
 from tests.explore.invariants import broken_invariant
 from tests.explore.macro_step import MacroStep, Opening
-from tests.explore.participant import MOMENT, OPTIONS, PATIENCE, SILENCE
+from tests.explore.participant import MOMENT, OPTIONS, SILENCE, TIMEOUT
 from tests.explore.rest import log_of, name_of, number_of
 
 _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
@@ -94,7 +94,7 @@ def describe_step(step: MacroStep) -> str:
             assert_never(step.opening)
 
 
-class Stage(JudgedWorld):
+class Stage(CheckedEnv):
     """A cluster that replays one schedule of the exhaustive search, message by message."""
 
     def __init__(self, nodes: int, bug: str | None) -> None:
@@ -109,7 +109,7 @@ class Stage(JudgedWorld):
         self._do_nodes([str(nodes)])
         self._broken: dict[str, None] = {}
 
-    def judge(self) -> tuple[str, ...]:
+    def check(self) -> tuple[str, ...]:
         """Restart all nodes to expose lost data, then return the names of all broken rules."""
         for actor in self.actors.values():
             actor.crash()
@@ -130,7 +130,7 @@ class Stage(JudgedWorld):
         self._take_macro_step(step)
         lines = self._lines
         self._begin([m for m in (*pending, *self.in_flight) if self._may_come_late(m)])
-        self._judge_state()
+        self._check_state()
         return lines
 
     def _begin(self, in_flight: list[Message]) -> None:
@@ -155,7 +155,7 @@ class Stage(JudgedWorld):
                     self._let_pass(first, MOMENT)
                     self._begin([])
                     self._heading = first.node
-                self._let_pass(first, PATIENCE)
+                self._let_pass(first, TIMEOUT)
             case Opening.CALL:
                 self._let_pass(first, MOMENT)
             case Opening.WRITE:
@@ -199,7 +199,7 @@ class Stage(JudgedWorld):
             and sender.node.status.term == message.body.term
         )
 
-    def _judge_state(self) -> None:
+    def _check_state(self) -> None:
         """Record any invariant that the nodes' current terms, roles and logs break.
 
         Checking the traces is not enough: a schedule may end before a bad state shows in them.

@@ -100,11 +100,11 @@ class Search:
         self._start = (CensusNode(),) * scope.nodes
         self.before: dict[State, State | None] = {self.state_of(self._start, ()): None}
 
-    def run(self, is_over: Callable[[int], bool], tell: Callable[[Explored], None]) -> Explored:
+    def run(self, is_over: Callable[[int], bool], notify: Callable[[Explored], None]) -> Explored:
         """Search until nothing new can be reached, or a rule is broken.
 
         The callback ``is_over`` gets the number of states seen so far, and can return true to stop
-        early. ``tell`` is called with the progress whenever all states of one depth have been
+        early. ``notify`` is called with the progress whenever all states of one depth have been
         expanded.
         """
         frontier, steps = list(self.before), 0
@@ -126,7 +126,7 @@ class Search:
                         schedule = self._way_to(state, after, step.broken)
                         return replace(self._explored(steps), broken=broken, schedule=schedule)
             frontier, steps = reached, steps + 1
-            tell(self._explored(steps))
+            notify(self._explored(steps))
         return replace(self._explored(steps - 1), complete=True)
 
     def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:

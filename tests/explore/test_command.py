@@ -44,6 +44,6 @@ def test_a_violation_comes_with_a_command_that_shows_it_again(
     assert run_explore(replace(TINY, replay=steps)) is ExitCode.VALID
 
 
-def test_an_unknown_bug_is_told() -> None:
+def test_an_unknown_bug_is_reported() -> None:
     with pytest.raises(BadInput, match="did you mean votes-twice"):
         run_explore(replace(TINY, bug="votes-twise"))

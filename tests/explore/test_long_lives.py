@@ -31,7 +31,7 @@ def search() -> Search:
     return search
 
 
-class Life:
+class LongRun:
     """A cluster whose nodes keep running while random events happen to them.
 
     A message is delivered in the step after it was sent, or never. Only vote requests may also
@@ -48,7 +48,7 @@ class Life:
         self.committed: Log = ()
         self._rng = rng
         self._fresh: list[Message] = []
-        self._asked: dict[int, list[Message]] = {}
+        self._requests: dict[int, list[Message]] = {}
         self._spent: set[tuple[int, int]] = set()
 
     def members(self) -> list[CensusNode]:
@@ -63,7 +63,7 @@ class Life:
         """Take one random step: deliver a message, or let a node time out or tick."""
         late = [
             message
-            for node, requested in self._asked.items()
+            for node, requested in self._requests.items()
             if self.nodes[node].rest().stands
             for message in requested
         ]
@@ -78,9 +78,9 @@ class Life:
         else:
             node.tick()
         self._fresh = [message for message in node.sent if message.target != "client"]
-        votes = [message for message in self._fresh if _asks_for_vote(message)]
+        votes = [message for message in self._fresh if _requests_vote(message)]
         if votes:
-            self._asked[node.node] = votes
+            self._requests[node.node] = votes
         log = node.rest().log[: node.commit]
         longest = agreed_log(self.committed, log)
         assert longest is not None
@@ -92,26 +92,26 @@ class Life:
             receiver.be_silent()
         receiver.receive(message)
         rest = receiver.rest()
-        if _asks_for_vote(message) and rest.voted and rest.term == message.term:
+        if _requests_vote(message) and rest.voted and rest.term == message.term:
             self._spent.add((number_of(message.source), message.term))
-            self._asked.pop(number_of(message.source), None)
+            self._requests.pop(number_of(message.source), None)
         return receiver
 
 
-def _asks_for_vote(message: Message) -> bool:
+def _requests_vote(message: Message) -> bool:
     return isinstance(message.body, RequestVote) and not message.body.pre_vote
 
 
 def test_whatever_long_lived_nodes_come_to_was_explored(search: Search) -> None:
     rng, seen = random.Random(1), set()
     for _ in range(100):
-        life = Life(rng)
+        incarnation = LongRun(rng)
         for _ in range(50):
-            life.go_on()
-            members = life.members()
+            incarnation.go_on()
+            members = incarnation.members()
             if max(member.term for member in members) > TERMS:
                 break
-            state = search.state_of(members, life.committed)
+            state = search.state_of(members, incarnation.committed)
             assert state in search.before
             seen.add(state)
     assert len(seen) > 50

@@ -37,14 +37,14 @@ FOUND = {
 
 
 @pytest.mark.parametrize("bug", FOUND)
-def test_a_schedule_shows_its_bug_and_accuses_no_correct_nodes(bug: str) -> None:
+def test_a_schedule_shows_its_bug_and_blames_no_correct_nodes(bug: str) -> None:
     nodes, text = FOUND[bug]
     wrong, right = Stage(nodes, bug), Stage(nodes, None)
     for step in parse_schedule(text, nodes):
         wrong.play(step)
         right.play(step)
-    assert wrong.judge()
-    assert right.judge() == ()
+    assert wrong.check()
+    assert right.check() == ()
 
 
 def test_a_schedule_is_read_as_it_was_written() -> None:
@@ -62,7 +62,7 @@ def test_a_schedule_is_read_as_it_was_written() -> None:
         ("call n0 n0 2", "should name only nodes n0 to n2, each at most once"),
     ],
 )
-def test_a_malformed_step_is_told(text: str, problem: str) -> None:
+def test_a_malformed_step_is_reported(text: str, problem: str) -> None:
     with pytest.raises(BadInput) as raised:
         parse_schedule(text, 3)
     assert problem in str(raised.value)

@@ -37,7 +37,7 @@ def test_a_bug_is_found_with_the_fewest_steps(bug: str, steps: int, rule: str) -
     stage = Stage(3, bug)
     for step in result.schedule:
         stage.play(step)
-    assert rule in stage.judge()
+    assert rule in stage.check()
 
 
 def test_without_crashes_nothing_is_lost() -> None:

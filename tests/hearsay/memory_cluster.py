@@ -95,7 +95,7 @@ class Defect(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Manners:
+class Behaviour:
     """The behavior of the cluster toward its clients.
 
     Attributes:
@@ -116,28 +116,28 @@ class Manners:
     interrupted_at: int | None = None
 
 
-def run_in_memory(options: RunOptions, manners: Manners) -> list[Event]:
+def run_in_memory(options: RunOptions, behaviour: Behaviour) -> list[Event]:
     """Run ``options``, which has no faults, and return the journal."""
     schedule = resolve(options).schedule
     driver = make_driver(options, workload_of(options), schedule)
-    run = Run(driver, instant, settle_after=manners.lag + manners.latency)
-    cluster = _Cluster(run, options, manners)
+    run = Run(driver, instant, settle_after=behaviour.lag + behaviour.latency)
+    cluster = _Cluster(run, options, behaviour)
     run.client, run.connected = cluster.called, cluster.has_caught_up
-    if manners.interrupted_at is not None:
-        run.at(manners.interrupted_at, lambda: driver.interrupt("interrupted", run.now))
+    if behaviour.interrupted_at is not None:
+        run.at(behaviour.interrupted_at, lambda: driver.interrupt("interrupted", run.now))
     return [journal_header(options, schedule), *run.run().events]
 
 
-def judged_in_memory(options: RunOptions, manners: Manners) -> dict[str, Verdict]:
+def checked_in_memory(options: RunOptions, behaviour: Behaviour) -> dict[str, Verdict]:
     """Run ``options``, and return the verdicts by the names of the checkers."""
-    events = run_in_memory(options, manners)
+    events = run_in_memory(options, behaviour)
     checks = checks_of(
         checkers_of(options, workload_of(options)), events, pair_events(events), {}, Budget()
     )
     return {name: check() for name, check in checks.items()}
 
 
-def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
+def draw_run(workload: str, seed: int) -> tuple[RunOptions, Behaviour]:
     """Draw the options of a short run, and the latency and failure rates of a correct cluster."""
     rng = derive_rng(seed, "run in memory")
     calls, rate_hz = rng.randint(5, 60), rng.choice((20.0, 100.0, 1000.0))
@@ -164,14 +164,14 @@ def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
         checkers_of(run_options, workload_of(run_options))
     except BadInput:  # Not every condition fits every workload.
         run_options = structs.replace(run_options, consistency_model=None)
-    manners = Manners(
+    behaviour = Behaviour(
         latency=rng.choice((1, 10, 100)) * MS,
         unanswered=rng.choice((0.0, 0.03, 0.2)),
         interrupted_at=rng.randrange(int(1.5e9 * run_options.time_s))
         if rng.random() < 0.1
         else None,
     )
-    return run_options, manners
+    return run_options, behaviour
 
 
 def _setting(rng: random.Random, option: Option) -> Setting:
@@ -199,17 +199,17 @@ class _Replica:
 
 
 class _Cluster:
-    def __init__(self, run: Run, options: RunOptions, manners: Manners) -> None:
+    def __init__(self, run: Run, options: RunOptions, behaviour: Behaviour) -> None:
         self._run = run
         self._workload = workload_of(options)
         self._has_stale_reads = options.reads == Consistency.LOCAL.value
-        self._manners = manners
+        self._behaviour = behaviour
         self._workers = options.concurrency
         self._rng = rng = options.rng("memory cluster")
         self._log: list[Entry] = []
         self._written: list[Nanos] = []
         self._newest, self._old, self._age = _Replica(), _Replica(), rng.randint(1, 5)
-        self._replicas = [(_Replica(), rng.randint(0, manners.lag)) for _ in range(options.nodes)]
+        self._replicas = [(_Replica(), rng.randint(0, behaviour.lag)) for _ in range(options.nodes)]
         self._latest = Ok()
         self._lends = options.workload_options.get("funds") != "given"
         if not self._lends:
@@ -218,7 +218,7 @@ class _Cluster:
 
     def has_caught_up(self, now: Nanos) -> bool:
         """Return whether every replica has applied the whole log."""
-        return not self._written or now >= self._written[-1] + self._manners.lag
+        return not self._written or now >= self._written[-1] + self._behaviour.lag
 
     # --- clients ---------------------------------------------------------------------
 
@@ -228,21 +228,21 @@ class _Cluster:
         If the client is to see a refusal or a broken connection, return [(nanoseconds until it
         does, outcome)]. Otherwise return []: the answer comes later, or never.
         """
-        rng, manners = self._rng, self._manners
-        arrival = now + rng.randint(0, manners.latency)
+        rng, behaviour = self._rng, self._behaviour
+        arrival = now + rng.randint(0, behaviour.latency)
         unheard = partial(self._arrived, process, call, is_heard=False)
-        if rng.random() < manners.refused:
+        if rng.random() < behaviour.refused:
             if self._errs(Defect.EXECUTES_REFUSED):
                 self._run.at(arrival, unheard)
-            return [(rng.randint(0, manners.latency), Failed("no leader"))]
-        if rng.random() >= manners.unanswered:
+            return [(rng.randint(0, behaviour.latency), Failed("no leader"))]
+        if rng.random() >= behaviour.unanswered:
             self._run.at(arrival, partial(self._arrived, process, call, is_heard=True))
             return []
         if rng.random() < 0.7:
             delay = rng.choice((0, 0, rng.randrange(5 * SECOND)))
             self._run.at(arrival + delay, unheard)
         broken = Indeterminate("the connection broke")
-        return [(rng.randint(0, manners.latency), broken)] if rng.random() < 0.5 else []
+        return [(rng.randint(0, behaviour.latency), broken)] if rng.random() < 0.5 else []
 
     def _arrived(self, process: ProcessId, call: Call, *, is_heard: bool) -> None:
         outcome, run = self._executed(process, call), self._run
@@ -252,13 +252,13 @@ class _Cluster:
             outcome = self._latest
         self._latest = outcome if isinstance(outcome, Ok) else self._latest
         if is_heard:
-            latency = self._rng.randint(0, self._manners.latency)
+            latency = self._rng.randint(0, self._behaviour.latency)
             run.at(
                 run.now + latency, lambda: run.driver.record_completion(process, outcome, run.now)
             )
 
     def _errs(self, defect: Defect) -> bool:
-        return self._manners.defect is defect and self._rng.random() < self._manners.wrong
+        return self._behaviour.defect is defect and self._rng.random() < self._behaviour.wrong
 
     # --- the store -------------------------------------------------------------------
 

@@ -13,7 +13,13 @@ import pytest
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.hearsay.memory_cluster import Defect, Manners, draw_run, judged_in_memory, run_in_memory
+from tests.hearsay.memory_cluster import (
+    Behaviour,
+    Defect,
+    checked_in_memory,
+    draw_run,
+    run_in_memory,
+)
 from tests.sampling import deep_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
@@ -34,18 +40,18 @@ def by_workload(verdicts: Mapping[str, Verdict]) -> Verdict:
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_a_correct_cluster_is_judged_valid(workload: str) -> None:
-    assert isinstance(combine(judged_in_memory(long_run(workload), Manners()).values()), Valid)
+def test_a_correct_cluster_is_checked_valid(workload: str) -> None:
+    assert isinstance(combine(checked_in_memory(long_run(workload), Behaviour()).values()), Valid)
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_no_correct_cluster_is_ever_accused(workload: str, histories: int) -> None:
+def test_no_correct_cluster_is_ever_blamed(workload: str, histories: int) -> None:
     undecided = 0
     for seed in range(histories):
-        options, manners = draw_run(workload, seed)
-        verdicts = judged_in_memory(options, manners)
+        options, behaviour = draw_run(workload, seed)
+        verdicts = checked_in_memory(options, behaviour)
         verdict = combine(verdicts.values())
-        assert not isinstance(verdict, Invalid), (seed, options, manners, verdict)
+        assert not isinstance(verdict, Invalid), (seed, options, behaviour, verdict)
         undecided += isinstance(by_workload(verdicts), Inconclusive)
     # A minority of the runs is too short for a verdict.
     print(f"{workload}: {histories} runs, {undecided} inconclusive")
@@ -56,7 +62,7 @@ def shows(defect: Defect, workload: str) -> bool:
     """Return whether the workload finds the defect in at least three of five short runs."""
     found: Counter[bool] = Counter()
     while 3 not in found.values():
-        verdicts = judged_in_memory(short_run(workload, found.total()), Manners(defect=defect))
+        verdicts = checked_in_memory(short_run(workload, found.total()), Behaviour(defect=defect))
         found[isinstance(by_workload(verdicts), Invalid)] += 1
     return found[True] == 3
 

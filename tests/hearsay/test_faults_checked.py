@@ -39,13 +39,13 @@ def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> SimulationResult:
 def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:
     simulated = broken_by(NEVER)
     verdicts = simulated.verdicts(Budget())
-    vain = verdicts["faults"]
-    assert isinstance(vain, Inconclusive)
-    assert vain.cause is Cause.NO_EFFECT
-    assert "had no effect: no node reached the crash point" in vain.detail
+    ineffective = verdicts["faults"]
+    assert isinstance(ineffective, Inconclusive)
+    assert ineffective.cause is Cause.NO_EFFECT
+    assert "had no effect: no node reached the crash point" in ineffective.detail
     run = store_run(tmp_path, simulated)
     again = analyze(run, Budget())
-    assert again.verdicts["faults"] == vain
+    assert again.verdicts["faults"] == ineffective
     assert isinstance(again.verdict, Inconclusive)
     as_file = check(run.journal).exit_code
     assert as_file is ExitCode.INCONCLUSIVE
@@ -64,5 +64,5 @@ def test_fault_that_holds_until_the_end_reports_its_effect_when_all_is_healed() 
     assert ended.evidence.startswith("dropped ")
 
 
-def test_a_run_that_planned_no_fault_is_not_judged_by_it() -> None:
+def test_a_run_that_planned_no_fault_is_not_checked_by_it() -> None:
     assert "faults" not in broken_by().verdicts(Budget())

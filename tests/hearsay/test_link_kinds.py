@@ -28,9 +28,13 @@ ON_LINKS = [
 @pytest.mark.parametrize("kind", ON_LINKS)
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
-    world = ClusterOptions(nodes=options.nodes)
+    cluster_options = ClusterOptions(nodes=options.nodes)
     simulated = simulate(
-        Plan(options=options, schedule=plan_faults(options, SIMULATED_FAULTS), simulation=world)
+        Plan(
+            options=options,
+            schedule=plan_faults(options, SIMULATED_FAULTS),
+            simulation=cluster_options,
+        )
     )
     began = [event for event in simulated.events if isinstance(event, FaultBegan)]
     ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]

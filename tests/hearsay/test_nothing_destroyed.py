@@ -102,7 +102,7 @@ def test_a_file_named_latest_stays(store: Path) -> None:
 
 
 @pytest.mark.deep
-def test_judging_a_run_again_writes_through_no_link(store: Path, outside: Path) -> None:
+def test_checking_a_run_again_writes_through_no_link(store: Path, outside: Path) -> None:
     simulate = "simulate --seeds 0..9 --workload register --bug stale-read --failures 1 --jobs 1"
     hearsay_here(*simulate.split(), cwd=store.parent)
     run = RunStore(store).find("latest")

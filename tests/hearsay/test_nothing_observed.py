@@ -25,7 +25,7 @@ from tests.sampling import deep_after
 
 pytestmark = pytest.mark.deep
 
-QUESTIONS: Final = (
+CHECK_OPTIONS: Final = (
     *(CheckOptions(model=name) for name in MODELS),
     *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *WORKLOAD_ALIASES))),
     *(CheckOptions(model="register", consistency_models=(condition,)) for condition in CONDITIONS),
@@ -99,17 +99,17 @@ def code_of(path: Path, requested: CheckOptions) -> ExitCode:
 
 
 @pytest.mark.parametrize(
-    "asked",
-    deep_after(len(MODELS), QUESTIONS),
+    "requested",
+    deep_after(len(MODELS), CHECK_OPTIONS),
     ids=lambda requested: (
         f"{requested.model or requested.workload}-{''.join(requested.consistency_models)}"
     ),
 )
-def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path]) -> None:
+def test_nothing_observed_is_never_valid(requested: CheckOptions, files: list[Path]) -> None:
     result = 0
     for path in files:
         try:
-            code = code_of(path, asked)
+            code = code_of(path, requested)
         except (BadInput, HistoryError):
             continue  # The check rejected the history as one of another workload.
         result += 1

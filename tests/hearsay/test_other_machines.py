@@ -98,7 +98,7 @@ def test_a_worker_on_macos_dies_with_its_parent(tmp_path: Path) -> None:
     "command",
     ["run", "run --system etcd", "campaign live.toml", "cluster up", "cluster node n0"],
 )
-def test_a_live_run_on_macos_is_refused_in_one_sentence(
+def test_a_live_run_on_macos_is_refused_in_one_message(
     command: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (file := tmp_path / "live.toml").write_text(CAMPAIGN.format("live"))

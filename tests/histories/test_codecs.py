@@ -61,7 +61,7 @@ def readings(codec: Codec, *calls: Asked) -> list[Decoded]:
 
 
 @pytest.mark.parametrize(
-    ("codec", "asked", "expected"),
+    ("codec", "requested", "expected"),
     [
         (RegisterCodec(), ("get", None, "ok", 3), DecodedOp(Read("register"), Ok(3))),
         (RegisterCodec(), ("put", 3, "ok", 3), DecodedOp(Write("register", 3), Ok())),
@@ -176,9 +176,9 @@ def readings(codec: Codec, *calls: Asked) -> list[Decoded]:
         ),
     ],
 )
-def test_a_function_is_a_call(codec: Codec, asked: Asked, expected: DecodedOp) -> None:
-    assert readings(codec, asked) == [expected]
-    f, given, _, _ = asked
+def test_a_function_is_a_call(codec: Codec, requested: Asked, expected: DecodedOp) -> None:
+    assert readings(codec, requested) == [expected]
+    f, given, _, _ = requested
     for kind, outcome in (("fail", Failed("failed")), ("info", Indeterminate("no reason given"))):
         (ended,) = readings(codec, (f, given, kind, None))
         assert isinstance(ended, DecodedOp)
@@ -199,7 +199,7 @@ def test_a_function_is_a_call(codec: Codec, asked: Asked, expected: DecodedOp) -
         (SubkeyCodec(), 5),
     ],
 )
-def test_a_read_that_tells_nothing_is_left_out_and_says_why(codec: Codec, answer: Data) -> None:
+def test_a_read_that_shows_nothing_is_left_out_and_says_why(codec: Codec, answer: Data) -> None:
     (reading,) = readings(codec, ("read", None, "ok", answer))
     assert isinstance(reading, LeftOut)
     assert reading.reason.startswith(("reads that answered nil", "reads whose answer is not"))
@@ -245,7 +245,7 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
 
 
 @pytest.mark.parametrize(
-    ("codec", "asked", "problem"),
+    ("codec", "requested", "problem"),
     [
         (RegisterCodec(), ("cas", 3, "ok", 3), "needs two values"),
         (
@@ -270,10 +270,10 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
     ],
 )
 def test_entry_that_such_a_test_does_not_write_is_an_error(
-    codec: Codec, asked: Asked, problem: str
+    codec: Codec, requested: Asked, problem: str
 ) -> None:
     with pytest.raises(CodecError) as raised:
-        readings(codec, asked)
+        readings(codec, requested)
     assert problem in raised.value.problem
 
 

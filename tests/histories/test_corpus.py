@@ -74,7 +74,7 @@ def test_the_verdict_does_not_depend_on_the_kind_of_values(disguise: str) -> Non
 
 
 @pytest.mark.parametrize("path", FILES, ids=named)
-def test_our_own_formats_tell_the_same_history(path: Path, tmp_path: Path) -> None:
+def test_our_own_formats_show_the_same_history(path: Path, tmp_path: Path) -> None:
     history, codec = history_in(path), CODECS[path.parent.name]
     notation = tmp_path / "history.txt"
     notation.write_text(print_history(history))

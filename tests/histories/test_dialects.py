@@ -93,7 +93,7 @@ ASSIGN = "assign [2]{0} ok [2]{0}".format
         ((SENT, POLL("ok", BOTH), ASSIGN(" :seek-to-beginning? true"), POLL("ok", BOTH)), "valid"),
     ],
 )
-def test_kafkas_transactions_are_judged_as_by_jepsen(
+def test_kafkas_transactions_are_checked_as_by_jepsen(
     tmp_path: Path, calls: tuple[str, ...], word: str
 ) -> None:
     assert word_for(tmp_path, "; ".join(calls), workload="kafka") == word

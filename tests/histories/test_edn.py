@@ -132,7 +132,7 @@ ENTRIES = """\
 
 
 @pytest.mark.parametrize("piece", [1, 2, 7, 30, 1000])
-def test_a_file_is_read_piece_by_piece_with_the_same_places(
+def test_a_file_is_read_piece_by_piece_with_the_same_locations(
     piece: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(text_file, "BLOCK_BYTES", piece)
@@ -144,8 +144,8 @@ def test_a_file_is_read_piece_by_piece_with_the_same_places(
         {"f": "}\n {", "value": [{"b": 2}, {"c": 3}]},
         {"f": "write", "value": 5},
     ]
-    places = [documents.locate(number, "value") for number in range(3)]
-    assert places == [Location(2, 20), Location(5, 3), Location(7, 21)]
+    locations = [documents.locate(number, "value") for number in range(3)]
+    assert locations == [Location(2, 20), Location(5, 3), Location(7, 21)]
     assert documents.locate(2, "missing") == Location(7, 2)
 
 

@@ -39,7 +39,7 @@ def exported(events: list[Event], folder: Path) -> tuple[Path, Path]:
     return journal, edn
 
 
-def judged(path: Path) -> tuple[ParsedHistory, Verdict]:
+def checked(path: Path) -> tuple[ParsedHistory, Verdict]:
     spec = check_spec_of(DEFAULT_CHECK_OPTIONS, read_header(path))
     reading = read_history(path, spec.codec)
     return reading, combine(run_checker(each, reading.history, Budget()) for each in spec.checkers)
@@ -48,7 +48,7 @@ def judged(path: Path) -> tuple[ParsedHistory, Verdict]:
 @pytest.mark.parametrize("name", deep_after(8, sorted(WORKLOADS)))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
-    (again, verdict), run = judged(edn), read_history(journal, WORKLOADS[name].codec).history
+    (again, verdict), run = checked(edn), read_history(journal, WORKLOADS[name].codec).history
     assert read_header(edn) == read_header(journal)
     assert isinstance(verdict, Valid)
     assert not again.left_out
@@ -60,7 +60,7 @@ def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -
         assert structs.replace(op, call=call) == original
 
 
-def spoiled(events: list[Event], how: str) -> list[Event]:
+def corrupted(events: list[Event], how: str) -> list[Event]:
     """Return the journal with the later half of its observations wrong."""
     calls = {event.op: event.call for event in events if isinstance(event, Invoked)}
     for at, event in list(enumerate(events))[len(events) // 2 :]:
@@ -78,8 +78,8 @@ def spoiled(events: list[Event], how: str) -> list[Event]:
      ("set", "empty"), ("append", "empty")],
 )  # fmt: skip
 def test_an_invalid_run_stays_invalid(name: str, how: str, tmp_path: Path) -> None:
-    for path in exported(spoiled(run_of(name), how), tmp_path):
-        assert isinstance(judged(path)[1], Invalid), path
+    for path in exported(corrupted(run_of(name), how), tmp_path):
+        assert isinstance(checked(path)[1], Invalid), path
 
 
 def test_the_export_says_what_jepsens_fields_lack(
@@ -107,9 +107,9 @@ def test_an_edited_entry_counts_and_a_broken_one_is_placed(tmp_path: Path) -> No
     _, edn = exported(run_of("register"), tmp_path)
     text = edn.read_text()
     edn.write_text(re.sub(r"(:f :read, .* :ok, :value \S+) nil", r"\1 -1", text, count=1))
-    reading, verdict = judged(edn)
+    reading, verdict = checked(edn)
     assert isinstance(verdict, Invalid)
     assert "edited" in reading.left_out[0][0]
     edn.write_text(text.replace(':hearsay "[', ':hearsay "', 1))
     with pytest.raises(MalformedHistory, match=r"line \d+, column \d+: field 'hearsay'"):
-        judged(edn)
+        checked(edn)

@@ -81,7 +81,7 @@ def test_jepsen_edn_is_read_call_by_call(tmp_path: Path) -> None:
     assert (reading.timed, reading.notes[0][:24]) == (False, "The file gives no times:")
 
 
-def test_json_tells_the_same_as_edn(tmp_path: Path) -> None:
+def test_json_shows_the_same_as_edn(tmp_path: Path) -> None:
     edn = read_text(
         tmp_path / "history.edn",
         "{:process 0, :type :invoke, :f :txn, :value [[:append 1 2] [:r 1 nil]], :time 5}\n"
@@ -333,7 +333,7 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "place", "problem"),
+    ("content", "location", "problem"),
     [
         ("hello", "line 1, column 1", "unknown format: the file begins with 'hello'"),
         ("[{:f 1}\n \x00]", "line 2, column 2", "a zero byte"),
@@ -407,12 +407,12 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
     ],
 )
 def test_broken_files_are_refused_with_file_line_column_and_field(
-    tmp_path: Path, content: str, place: str, problem: str
+    tmp_path: Path, content: str, location: str, problem: str
 ) -> None:
     path = tmp_path / "history"
     with pytest.raises(MalformedHistory) as caught:
         read_text(path, content)
-    assert str(caught.value).startswith(f"{path}: {place}: ")
+    assert str(caught.value).startswith(f"{path}: {location}: ")
     assert problem in caught.value.problem
     assert "\n" not in str(caught.value)
 

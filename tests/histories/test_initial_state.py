@@ -35,7 +35,7 @@ BEGUN: dict[str, tuple[str, dict[str, Value]]] = {
 
 
 @pytest.mark.parametrize("model", BEGUN)
-def test_a_second_run_is_valid_once_its_beginning_is_known(model: str) -> None:
+def test_a_second_run_is_valid_once_its_initial_state_is_known(model: str) -> None:
     text, contents = BEGUN[model]
     history, made = parse_history(text), MODELS[model](None)
     vocabulary = CODECS[model].vocabulary
@@ -53,14 +53,14 @@ def test_one_value_is_that_of_every_key() -> None:
     assert begun.initial.contents == {"a": 0, "b": 0}
 
 
-def test_a_value_that_somebody_wrote_by_then_is_no_beginning() -> None:
+def test_a_value_that_somebody_wrote_by_then_is_no_initial_state() -> None:
     assert not infer_initial_values(parse_history("0: write k 7 [0, 9]\n1: read k -> 7 [1, 2]"))
     late = parse_history("0: write k 7 [0, 1]\n1: read k -> 8 [2, 3]")
     assert infer_initial_values(late) == {"k": 8}
     assert not infer_initial_values(late, before_writes=True)
 
 
-def test_a_sum_tells_the_beginning_only_when_nothing_is_being_added() -> None:
+def test_a_sum_shows_the_initial_state_only_when_nothing_is_being_added() -> None:
     text = "0: increment k 1 [0, 9]\n1: read k -> 5 [1, 2]\n1: read k -> 6 [10, 11]"
     assert infer_initial_values(parse_history(text)) == {"k": 5}
 

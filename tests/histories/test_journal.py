@@ -288,7 +288,7 @@ def test_reads_of_a_read_only_value_survive(tmp_path: Path) -> None:
     assert history_of(read_journal(path)).ops[0].outcome == Ok((1, "a", None))
 
 
-def test_a_line_of_endless_brackets_is_told_and_not_followed(tmp_path: Path) -> None:
+def test_a_line_of_endless_brackets_is_reported_and_not_followed(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     path.write_bytes(encode_event(JournalHeader()) + b'\n{"event":' + b"[" * 100_000 + b"\n")
     with pytest.raises(MalformedHistory, match="line 2: not JSON"):

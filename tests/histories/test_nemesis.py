@@ -15,13 +15,13 @@ def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
     """Return the history entries of one client: an invocation or a completion every 10 ns."""
     return [
         HistoryEntry(
-            number=10 * place,
+            number=10 * position,
             process=0,
-            type="ok" if place % 2 else "invoke",
+            type="ok" if position % 2 else "invoke",
             f="read",
-            time=10 * place if are_timed else None,
+            time=10 * position if are_timed else None,
         )
-        for place in range(10)
+        for position in range(10)
     ]
 
 
@@ -62,7 +62,7 @@ def test_fault_that_nothing_undoes_holds_to_the_end_unless_it_was_done_at_once()
     assert faults((11, "truncate", None), (13, "truncate", "n1")) == [("truncate", 11, 13)]
 
 
-def test_without_times_the_order_of_the_file_tells() -> None:
+def test_without_times_the_order_of_the_file_shows() -> None:
     lines = ((11, "start", None), (41, "stop", None))
     assert faults(*lines, are_timed=False) == [("nemesis", 2, 5)]
 

@@ -273,7 +273,7 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
 
 
 @pytest.mark.parametrize(
-    ("asked", "calls", "valid", "invalid"),
+    ("requested", "calls", "valid", "invalid"),
     [
         ("register", "write nil -> 5; read nil -> _", "5", "6"),
         ("register", "write 4 -> 5; read nil -> _", "5", "6"),
@@ -345,15 +345,17 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
         ),
     ],
 )  # fmt: skip
-def test_a_value_decides(asked: str, calls: str, valid: str, invalid: str, tmp_path: Path) -> None:
+def test_a_value_decides(
+    requested: str, calls: str, valid: str, invalid: str, tmp_path: Path
+) -> None:
     # One process makes ``calls``, with ``valid`` or ``invalid`` at the "_"; "?" is a time-out.
     path = tmp_path / "history.edn"
     for expected, value in (("valid", valid), ("invalid", invalid)):
-        path.write_text(in_jepsens_words(calls.replace("_", value)))
-        assert verdict_of(path, asked) == expected
+        path.write_text(as_jepsen_history(calls.replace("_", value)))
+        assert verdict_of(path, requested) == expected
 
 
-def in_jepsens_words(calls: str) -> str:
+def as_jepsen_history(calls: str) -> str:
     lines = []
     for call in calls.split("; "):
         requested, _, output = call.removesuffix(" ?").partition(" -> ")
@@ -364,7 +366,7 @@ def in_jepsens_words(calls: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("asked", "calls"),
+    ("requested", "calls"),
     [
         ("register", "write 1 -> 1; write 2 -> 1"),
         ("register", "write [:a 1] -> [:b 1]"),
@@ -373,15 +375,15 @@ def in_jepsens_words(calls: str) -> str:
         ("--workload append", "txn [0 [[:append 1 7]]] -> [1 [[:append 1 7]]]"),
     ],
 )
-def test_an_answer_with_two_meanings_is_refused(asked: str, calls: str, tmp_path: Path) -> None:
-    (path := tmp_path / "history.edn").write_text(in_jepsens_words(calls))
-    assert verdict_of(path, asked) == "refused"
+def test_an_answer_with_two_meanings_is_refused(requested: str, calls: str, tmp_path: Path) -> None:
+    (path := tmp_path / "history.edn").write_text(as_jepsen_history(calls))
+    assert verdict_of(path, requested) == "refused"
 
 
 @pytest.mark.parametrize(("expected", "seen"), [("valid", 1), ("invalid", 2)])
 def test_a_clients_order_bounds_a_growing_number(expected: str, seen: int, tmp_path: Path) -> None:
     # Completions without times all happen at one instant.
-    lines = in_jepsens_words(f"inc 1 -> 1; read nil -> 1; read nil -> {seen}; inc 1 -> 1")
+    lines = as_jepsen_history(f"inc 1 -> 1; read nil -> 1; read nil -> {seen}; inc 1 -> 1")
     (path := tmp_path / "history.edn").write_text("\n".join(lines.splitlines()[1::2]))
     assert verdict_of(path, "--workload monotonic") == expected
 
@@ -393,7 +395,7 @@ ADD = ("add", {"Value": 1}, {"Ok": True})
 
 
 @pytest.mark.parametrize(
-    ("asked", "before", "call", "valid", "invalid"),
+    ("requested", "before", "call", "valid", "invalid"),
     [
         ("cas-register", [PUT], ("cas", {"Old": "b", "New": "c"}), {"Ok": False}, {"Ok": True}),
         ("cas-register", [PUT], ("cas", {"Old": "a", "New": "c"}), True, {"Swapped": False}),
@@ -411,12 +413,17 @@ ADD = ("add", {"Value": 1}, {"Ok": True})
     ],
 )  # fmt: skip
 def test_an_output_of_porcupine_decides(  # noqa: PLR0917  One for each column.
-    asked: str, before: list[Call], call: tuple[Any, Any], valid: Any, invalid: Any, tmp_path: Path
+    requested: str,
+    before: list[Call],
+    call: tuple[Any, Any],
+    valid: Any,
+    invalid: Any,
+    tmp_path: Path,
 ) -> None:
     path = tmp_path / "operations.json"
     for expected, output in (("valid", valid), ("invalid", invalid)):
         path.write_text(json.dumps(porcupines([*before, (*call, output)])))
-        assert verdict_of(path, asked) == expected
+        assert verdict_of(path, requested) == expected
 
 
 @pytest.mark.parametrize("call", [("get", {}, {"Data": "a"}), ("put", {"Data": "a"}, {})])

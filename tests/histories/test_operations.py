@@ -18,10 +18,10 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
-Said = tuple[int, str, str, Data]
+Entry = tuple[int, str, str, Data]
 
 
-def entries(*lines: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
+def entries(*lines: Entry, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
     """Make a history entry from each (process, type, function, value) tuple."""
     given = dict(enumerate(times))
     return [

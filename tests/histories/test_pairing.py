@@ -146,7 +146,9 @@ def test_malformed_sequences_are_refused_with_file_line_and_field(
     )
 
 
-@pytest.mark.parametrize(("time", "said"), [(0, "before it was invoked"), (FOREVER, "too large")])
-def test_a_completion_is_refused_for_the_right_reason(time: int, said: str) -> None:
-    with pytest.raises(MalformedHistory, match=said):
+@pytest.mark.parametrize(
+    ("time", "message"), [(0, "before it was invoked"), (FOREVER, "too large")]
+)
+def test_a_completion_is_refused_for_the_right_reason(time: int, message: str) -> None:
+    with pytest.raises(MalformedHistory, match=message):
         pair_events([JournalHeader(), invoked(0, 1), completed(0, time)], file="journal.jsonl")

@@ -38,7 +38,7 @@ def test_the_order_of_lines_decides_between_equal_times_if_it_means_anything() -
 
 
 @pytest.mark.parametrize(
-    ("began", "ended", "unit", "said"),
+    ("began", "ended", "unit", "message"),
     [
         (1_766_700_000, 1_766_700_002, None, "s"),
         (1_766_700_000.25, 1_766_700_002.25, None, "s"),
@@ -52,12 +52,12 @@ def test_the_order_of_lines_decides_between_equal_times_if_it_means_anything() -
     ],
 )
 def test_times_in_any_unit_become_nanoseconds(
-    began: Data, ended: Data, unit: str | None, said: str
+    began: Data, ended: Data, unit: str | None, message: str
 ) -> None:
     times = times_of(entries((0, "invoke", began), (0, "ok", ended)), unit=unit)
     assert [type(time) for time in times.nanos] == [int, int]
     assert times.nanos[1] - times.nanos[0] == 2 * SECOND
-    assert times.notes == ((unit_note(said),) if said else ())
+    assert times.notes == ((unit_note(message),) if message else ())
 
 
 @pytest.mark.parametrize("count", [2, 600])
@@ -102,7 +102,7 @@ def test_times_off_a_wall_clock_begin_with_the_first_entry() -> None:
         ((5, 5), "All entries have the same time"),
     ],
 )
-def test_entries_are_numbered_where_times_tell_nothing(
+def test_entries_are_numbered_where_times_show_nothing(
     given_times: tuple[int | None, int | None], note: str
 ) -> None:
     times = times_of(entries((0, "invoke", given_times[0]), (0, "ok", given_times[1])))
@@ -159,14 +159,14 @@ def test_impossible_times_are_refused(
     assert caught.value.field == "time"
 
 
-def test_a_process_that_goes_back_by_a_moment_is_mended() -> None:
+def test_a_process_that_goes_back_by_a_moment_is_fixed() -> None:
     assert list(times_of(entries((0, "invoke", 10), (0, "ok", 7), (0, "invoke", 12))).nanos) == [
         *(10, 10, 12)
     ]
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 40)), min_size=1, max_size=14))
-def test_mended_times_assert_no_order_that_the_given_ones_deny(
+def test_fixed_times_assert_no_order_that_the_given_ones_deny(
     steps: list[tuple[int, int]],
 ) -> None:
     # Each process alternates between invocation and completion, and its clock never goes back.

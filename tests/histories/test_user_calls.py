@@ -64,7 +64,7 @@ class Read(Call):
     key: str
 
 
-def judge() -> None:
+def run_check() -> None:
     """Stand for a user's checker, which can name the classes above."""
 
 
@@ -197,7 +197,7 @@ def test_stored_calls_are_shown_as_the_users_and_become_them_again(tmp_path: Pat
     shown = [describe_call(op.call) for op in read.ops]
     assert shown == [describe_call(op.call) for op in MIXED.ops]
     assert (shown[0], shown[1], shown[-1]) == ("rename a b", "list-names", 'rename b "12"')
-    assert restore_calls(read, judge).ops == MIXED.ops
+    assert restore_calls(read, run_check).ops == MIXED.ops
     assert stats(read).by_function.keys() == {"rename", "list-names", "tag", "read", "write"}
     assert len(read.first_of_each_function()) == 5
 
@@ -209,7 +209,7 @@ def test_the_class_that_the_users_code_names_wins_over_a_newer_one(tmp_path: Pat
         new: str
 
     read = stored(MIXED, tmp_path)
-    assert restore_calls(read, judge).ops[0] == MIXED.ops[0]
+    assert restore_calls(read, run_check).ops[0] == MIXED.ops[0]
     assert restore_calls(read, lambda: Rename).ops[0].call == Rename("a", "b")
 
 
@@ -222,7 +222,7 @@ def test_a_users_read_is_not_known_to_a_stock_codec() -> None:
 
 def test_a_stored_call_without_a_class_is_bad_input() -> None:
     with pytest.raises(MalformedHistory, match=r"no call 'rename' with the fields \(source\)"):
-        restore_calls(history((stock.StoredCall("rename", {"source": 1}), ok())), judge)
+        restore_calls(history((stock.StoredCall("rename", {"source": 1}), ok())), run_check)
 
 
 def test_an_export_gives_back_the_journal(tmp_path: Path) -> None:
@@ -230,13 +230,13 @@ def test_an_export_gives_back_the_journal(tmp_path: Path) -> None:
     lines = export(read, SHOWN, events_of(read)).lines
     assert ':f :rename, :index 1, :process 0, :time 0, :type :invoke, :value {:old "a"' in lines[1]
     (tmp_path / "run.edn").write_text("\n".join(lines))
-    for codec in (SHOWN, UserCallCodec.of(judge)):
+    for codec in (SHOWN, UserCallCodec.of(run_check)):
         back = read_history(tmp_path / "run.edn", codec).history
-        assert restore_calls(back, judge).ops == MIXED.ops
+        assert restore_calls(back, run_check).ops == MIXED.ops
 
 
 @pytest.mark.parametrize(
-    ("f", "asked", "answered", "call", "outcome"),
+    ("f", "requested", "answered", "call", "outcome"),
     [
         ("rename", ':value ["a" "b"]', ":value true", Rename("a", "b"), ok(True)),
         ("rename", ':value ["a" "b"]', ':value ["a" "b"]', Rename("a", "b"), ok()),
@@ -249,18 +249,18 @@ def test_an_export_gives_back_the_journal(tmp_path: Path) -> None:
     ],
 )
 def test_entries_become_the_users_calls(  # noqa: PLR0917
-    f: str, asked: str, answered: str, call: Call, outcome: Outcome, tmp_path: Path
+    f: str, requested: str, answered: str, call: Call, outcome: Outcome, tmp_path: Path
 ) -> None:
     path = tmp_path / "history.edn"
     entry = "{:process 0 :type :%s :f :%s %s}\n"
-    path.write_text(entry % ("invoke", f, asked) + entry % ("ok", f, answered))
-    reading = read_history(path, UserCallCodec.of(judge))
+    path.write_text(entry % ("invoke", f, requested) + entry % ("ok", f, answered))
+    reading = read_history(path, UserCallCodec.of(run_check))
     assert [(op.call, op.outcome) for op in reading.history.ops] == [(call, outcome)]
     assert reading.left_out == ()
 
 
 @pytest.mark.parametrize(
-    ("entry", "said"),
+    ("entry", "message"),
     [
         (":f :renam :value 1", "'renam' is not a call"),
         (":f :rename :value [1 2 3]", "3 values for the fields old, new"),
@@ -268,24 +268,24 @@ def test_entries_become_the_users_calls(  # noqa: PLR0917
         (':f :rename :value {:old "a"}', "Rename does not take"),
     ],
 )
-def test_an_entry_that_fits_no_class_is_bad_input(entry: str, said: str, tmp_path: Path) -> None:
+def test_an_entry_that_fits_no_class_is_bad_input(entry: str, message: str, tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(f"{{:process 0 :type :invoke {entry}}}\n")
-    with pytest.raises(MalformedHistory, match=f"line 1.*{said}"):
-        read_history(path, UserCallCodec.of(judge))
+    with pytest.raises(MalformedHistory, match=f"line 1.*{message}"):
+        read_history(path, UserCallCodec.of(run_check))
 
 
 def test_a_field_that_the_class_lacks_is_counted_as_left_out(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text('{:process 0 :type :invoke :f :rename :old "a" :new "b" :force true}')
-    left_out = read_history(path, UserCallCodec.of(judge)).left_out
+    left_out = read_history(path, UserCallCodec.of(run_check)).left_out
     assert left_out == (("values of the unknown field 'force'", 1),)
 
 
 def test_a_stock_call_from_a_file_holds_a_map_as_a_mapping(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text("{:process 0 :type :invoke :f :write :value {:a [1 #{2}]}}")
-    call: Any = read_history(path, UserCallCodec.of(judge)).history.ops[0].call
+    call: Any = read_history(path, UserCallCodec.of(run_check)).history.ops[0].call
     assert call.value == {"a": [1, {2}]}
 
 

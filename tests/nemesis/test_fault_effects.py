@@ -11,7 +11,7 @@ from hearsay.histories.cluster.fault_effects import EFFECTS, Effect, effects_of
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.network import Isolate
-from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, forms_of, names_in
+from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, names_in, templates_of
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.target import Leader
 from tests.nemesis.any_fault import conditions
@@ -19,7 +19,7 @@ from tests.nemesis.any_fault import conditions
 
 @pytest.mark.parametrize("name", FAULT_KINDS)
 def test_every_planned_fault_has_effects_and_help(name: str) -> None:
-    names = names_in(forms_of(name, SAMPLE_NODES, FAULT_KINDS))
+    names = names_in(templates_of(name, SAMPLE_NODES, FAULT_KINDS))
     assert names
     assert all(effects_of(each) and each in FAULT_KINDS for each in names)
 

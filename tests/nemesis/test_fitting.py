@@ -42,7 +42,7 @@ N9 = Named((NodeId("n0"), NodeId("n9")))
     ],
     ids=str,
 )
-def test_a_misfit_is_told_with_its_field(
+def test_a_misfit_is_reported_with_its_field(
     fault: Fault, count: int, field: str, problem: str
 ) -> None:
     found = fault_mismatch(fault, node_names(count))

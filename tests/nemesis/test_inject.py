@@ -133,7 +133,7 @@ async def test_an_unknown_leader_is_replaced_and_the_detail_says_so() -> None:
 
 @pytest.mark.parametrize("side", list(LeaderSide))
 @pytest.mark.parametrize("leader", ["n2", None])
-async def test_halves_put_the_leader_where_asked(side: LeaderSide, leader: str | None) -> None:
+async def test_halves_put_the_leader_where_requested(side: LeaderSide, leader: str | None) -> None:
     for seed in range(20):
         system = FakeSystem(count=5, leader=leader)
         injected = await inject(Halves(side), Controls.of(system), random.Random(seed))

@@ -55,10 +55,10 @@ class Elsewhere(Reconfigurable, Controlled):
         self.server.close()
 
     def do(self, what: str, node: Node) -> None:
-        if (deed := f"{what} {node.name}") in self.refusing:
-            self.refusing.remove(deed)
+        if (action := f"{what} {node.name}") in self.refusing:
+            self.refusing.remove(action)
             raise ConnectionRefusedError
-        self.done.append(deed)
+        self.done.append(action)
 
     def pause(self, node: Node) -> None: ...
 
@@ -105,7 +105,7 @@ def running(made: System, directory: Path) -> LiveSystem:
 
 
 async def hit(system: LiveSystem, what: Fault, *held: InjectedFault) -> InjectedFault:
-    return await inject(what, system.parts, random.Random(1), held)
+    return await inject(what, system.controls, random.Random(1), held)
 
 
 async def test_a_fault_hits_the_nodes_that_it_does_not_miss(tmp_path: Path) -> None:
@@ -129,7 +129,7 @@ async def test_a_generator_is_undone_once(tmp_path: Path, name: str, end: str) -
         with pytest.raises(FaultFailed, match="already"):
             await hit(system, Custom(N0, name))
         if end != "exit":
-            await (undo(did, system.parts) if end == "undo" else heal_all(system.parts))
+            await (undo(did, system.controls) if end == "undo" else heal_all(system.controls))
             assert made.done == ["lock n0", "unlock n0"]
     assert made.done == ["lock n0", "unlock n0"]
     assert system.guarded.user_error is None
@@ -140,8 +140,8 @@ async def test_undoing_waits_for_a_node_that_is_out_of_action(tmp_path: Path) ->
         did = await hit(system, Custom(N0, "lock"))
         await hit(system, Pause(N0))
         with pytest.raises(FaultFailed, match="undone at the end"):
-            await undo(did, system.parts)
-        await heal_all(system.parts)
+            await undo(did, system.controls)
+        await heal_all(system.controls)
         assert made.done == ["lock n0", "resume n0", "unlock n0"]
 
 
@@ -172,7 +172,7 @@ async def hangs(_: object, node: Node) -> None:
 
 
 @pytest.mark.parametrize(
-    ("method", "said"),
+    ("method", "message"),
     [
         (lambda _, node: node.nmae, "AttributeError"),
         (lambda _: None, "TypeError"),
@@ -185,15 +185,15 @@ async def hangs(_: object, node: Node) -> None:
     ],
 )
 async def test_a_mistake_is_blamed_with_its_line(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: Any, said: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: Any, message: str
 ) -> None:
     if method is hangs:
         monkeypatch.setattr(operator, "CONTROL_TIMEOUT_S", 0.01)
     made = type("Wrong", (Elsewhere,), {"wrong": fault(method)})()
     async with running(made, tmp_path) as system:
         with pytest.raises(FaultFailed):
-            await undo(await hit(system, Custom(N0, "wrong")), system.parts)
-    assert said in str(system.guarded.user_error)
+            await undo(await hit(system, Custom(N0, "wrong")), system.controls)
+    assert message in str(system.guarded.user_error)
     system.guarded.has_answered = True  # Even a history with answers gets no verdict.
     with pytest.raises(UserCodeFailed, match=r"test_operator\.py:"):
         system.guarded.raise_user_error()
@@ -202,9 +202,9 @@ async def test_a_mistake_is_blamed_with_its_line(
 async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> None:
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"add n0", "remove n1"}
-        assert (await undo(await hit(system, RemoveNode(N0)), system.parts)).effect
+        assert (await undo(await hit(system, RemoveNode(N0)), system.controls)).effect
         assert (await hit(system, RemoveNode(N1))).effect is False
-        await heal_all(system.parts)
+        await heal_all(system.controls)
     assert made.done == ["remove n0", "add n0", "add n1"]
 
 
@@ -226,7 +226,7 @@ async def test_overlapping_partitions_end_one_by_one(tmp_path: Path) -> None:
         first = await hit(system, Isolate(N0))
         assert made.cuts == {"0>1", "1>0", "0>2", "2>0"}
         await hit(system, Isolate(N1))
-        assert (await undo(first, system.parts)).effect
+        assert (await undo(first, system.controls)).effect
         assert made.cuts == {"0>1", "1>0", "1>2", "2>1"}
     assert made.cuts == set()
 
@@ -238,12 +238,12 @@ async def test_flapping_isolates_the_nodes_in_turn(tmp_path: Path) -> None:
         made.on_cut = lambda: made.cuts == last and loop.call_soon_threadsafe(moved.set)
         did = await hit(system, FlappingPartition(Nanos(10 * MS)))
         await asyncio.wait_for(moved.wait(), 20)
-        await undo(did, system.parts)
+        await undo(did, system.controls)
         assert made.cuts == set()
 
 
 @pytest.mark.parametrize(
-    ("leaders", "effect", "words"),
+    ("leaders", "effect", "text"),
     [
         (["n0", "n1"], True, "leadership was handed over"),
         (["n0", "n0", None, "n1"], True, "leadership was handed over"),
@@ -258,7 +258,7 @@ async def test_a_transfer_counts_only_if_the_leader_changes(
     monkeypatch: pytest.MonkeyPatch,
     leaders: list[str | None],
     effect: bool,
-    words: str,
+    text: str,
 ) -> None:
     class Leading(Elsewhere, Replicated):
         def leader(self, nodes: Sequence[Node]) -> str | None:
@@ -270,4 +270,4 @@ async def test_a_transfer_counts_only_if_the_leader_changes(
     monkeypatch.setattr(operator, "loop_deadline", lambda _: lambda: not answers)
     async with running(Leading(), tmp_path) as system:
         answers += leaders
-        assert await system.parts.members.transfer(NodeId("n1")) == Evidence(words, effect)
+        assert await system.controls.members.transfer(NodeId("n1")) == Evidence(text, effect)

@@ -77,7 +77,7 @@ async def test_a_node_that_is_out_is_not_hit_again() -> None:
     assert refused == ["n1 is already out of action"]
 
 
-async def test_whoever_is_named_is_hit_beyond_a_minority_and_that_is_said() -> None:
+async def test_whoever_is_named_is_hit_beyond_a_minority_and_that_is_reported() -> None:
     system = FakeSystem(count=3)
     held, _ = await overlapped(system, Kill(Named((N0,))), Kill(All()))
     assert system.dead == {N0, N1, N2}

@@ -60,13 +60,13 @@ async def play(steps: Sequence[Step], parts: Controls, is_paused: Callable[[Node
         elif active:
             await undo(active.pop(step % len(active)), parts)
         for node in parts.names:
-            suffered = tuple(type(each.fault) for each in active if node in each.nodes)
+            injected = tuple(type(each.fault) for each in active if node in each.nodes)
             if (
-                CrashAt not in suffered and DiskFailSync not in suffered
+                CrashAt not in injected and DiskFailSync not in injected
             ):  # These may strike, or not.
-                assert parts.nodes.is_up(node) == set(ENDING).isdisjoint(suffered), (node, step)
-                assert is_paused(node) == (Pause in suffered), (node, step)
-            assert sum(kind is RemoveNode for kind in suffered) <= 1
+                assert parts.nodes.is_up(node) == set(ENDING).isdisjoint(injected), (node, step)
+                assert is_paused(node) == (Pause in injected), (node, step)
+            assert sum(kind is RemoveNode for kind in injected) <= 1
     await heal_all(parts)
     assert all(map(parts.nodes.is_up, parts.names))
 
@@ -105,10 +105,10 @@ def test_live_nodes_are_up_as_the_model_says(tmp_path: Path) -> None:
         nodes = system.nodes
         try:
             runner.run(
-                play(steps, system.parts, lambda it: nodes.is_running(it) != nodes.is_active(it))
+                play(steps, system.controls, lambda it: nodes.is_running(it) != nodes.is_active(it))
             )
         finally:
-            runner.run(heal_all(system.parts))
+            runner.run(heal_all(system.controls))
 
     with asyncio.Runner() as runner:
         system = runner.run(make())

@@ -133,7 +133,7 @@ def test_cuts_are_described_by_direction() -> None:
     assert partition.describe_cuts([]) == "nothing to cut"
 
 
-def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
+def test_the_cuts_of_many_nodes_assume_in_order_and_briefly() -> None:
     nodes = node_names(50)
     cuts = partition.between(nodes[2:3], nodes[9:])
     assert partition.describe_cuts(cuts) == "n2 <-x-> n9, n2 <-x-> n10, n2 <-x-> n11 and 38 more"
@@ -143,7 +143,7 @@ def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
 
 
 @pytest.mark.parametrize(
-    ("cuts", "said"),
+    ("cuts", "message"),
     [
         ("n0 <-x-> n2, n1 <-x-> n2", "n2 is cut off from n0, n1"),
         ("n0 <-x-> n2, n0 <-x-> n3, n1 <-x-> n2, n1 <-x-> n3", "n0, n1 are cut off from n2, n3"),
@@ -152,5 +152,5 @@ def test_the_cuts_of_many_nodes_are_told_in_order_and_briefly() -> None:
         ("n0 <-x-> n1, n2 -x-> n0", "n0 is cut off from n1; n0 does not hear n2"),
     ],
 )
-def test_cuts_are_told_as_who_does_not_hear_whom(cuts: str, said: str) -> None:
-    assert partition.describe_partition([Link(*cut) for cut in cuts_in(cuts)]) == said
+def test_cuts_are_reported_as_who_does_not_hear_whom(cuts: str, message: str) -> None:
+    assert partition.describe_partition([Link(*cut) for cut in cuts_in(cuts)]) == message

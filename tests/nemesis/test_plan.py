@@ -8,13 +8,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hearsay.base.names import SECOND, Nanos
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, kind_of
 from hearsay.nemesis.faults.network import Isolate, MajoritiesRing
 from hearsay.nemesis.faults.process import Kill, Pause, Terminate
-from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, forms_of, is_default_variant, variants_of
-from hearsay.nemesis.plan import Pace, plan
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, is_default_variant, templates_of, variants_of
+from hearsay.nemesis.plan import FaultTiming, plan
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import node_names
 
@@ -44,11 +44,11 @@ def test_thirty_seconds_hold_six_faults_of_differing_kinds(seed: int) -> None:
 @settings(deadline=None)
 @given(
     st.integers(),
-    st.frozensets(st.sampled_from(list(STOCK.supported(node_names(2))))),
+    st.frozensets(st.sampled_from(list(SIMULATOR_CATALOGUE.supported(node_names(2))))),
     st.integers(2, 9),
     st.integers(1, 300 * SECOND),
 )
-def test_any_plan_is_lawful_and_ends_in_time(
+def test_any_plan_is_legal_and_ends_in_time(
     seed: int, kinds: frozenset[str], count: int, until: int
 ) -> None:
     schedule = plan(random.Random(seed), kinds, node_names(count), Nanos(until))
@@ -62,13 +62,13 @@ def test_any_plan_is_lawful_and_ends_in_time(
 
 
 def test_the_seed_alone_decides() -> None:
-    def drawn(seed: int) -> str:
+    def sampled(seed: int) -> str:
         return plan(
-            random.Random(seed), STOCK.default_kinds(), node_names(5), HALF_MINUTE
+            random.Random(seed), SIMULATOR_CATALOGUE.default_kinds(), node_names(5), HALF_MINUTE
         ).describe()
 
-    assert drawn(7) == drawn(7)
-    assert len({drawn(seed) for seed in range(20)}) == 20
+    assert sampled(7) == sampled(7)
+    assert len({sampled(seed) for seed in range(20)}) == 20
 
 
 def test_the_order_in_which_kinds_are_named_does_not_matter() -> None:
@@ -112,12 +112,12 @@ def test_no_kinds_means_no_faults() -> None:
 @pytest.mark.parametrize("kind", FAULT_KINDS)
 def test_every_kind_has_a_line_of_its_own_and_different_forms(kind: str) -> None:
     for count in (4 if kind == "partition:ring" else 3, 5):
-        forms = forms_of(kind, node_names(count), FAULT_KINDS)
-        assert len(set(map(repr, forms))) == len(forms) > 0
+        templates = templates_of(kind, node_names(count), FAULT_KINDS)
+        assert len(set(map(repr, templates))) == len(templates) > 0
     assert FAULT_KINDS[kind].summary
 
 
-def test_a_single_fault_may_be_asked_for_by_its_name() -> None:
+def test_a_single_fault_may_be_requested_by_its_name() -> None:
     schedule = plan(random.Random(0), ["damage:flip-bit", "partition:isolate"], THREE, HALF_MINUTE)
     assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {
         "damage:flip-bit",
@@ -135,7 +135,7 @@ def test_a_series_goes_on_for_its_window_and_hits_each_node_in_its_turn() -> Non
 
 @settings(deadline=None)
 @given(st.integers(), st.integers(2, 4))
-def test_faults_overlap_when_asked(seed: int, at_once: int) -> None:
+def test_faults_overlap_when_requested(seed: int, at_once: int) -> None:
     rng = random.Random(seed)
     steps = plan(
         rng, ("partition", "kill", "pause"), THREE, Nanos(60 * SECOND), at_once=at_once
@@ -175,20 +175,22 @@ def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "message"),
     [
         ("kill:lop", "did you mean kill:loop. If not, choose one of kill:once, kill:terminate"),
         ("partition:ring", "partition:ring: needs at least 4 nodes; this run has 3"),
         ("gossip-cut", "is not one of partition"),
     ],
 )
-def test_a_wrong_variant_is_refused_with_advice(name: str, said: str) -> None:
-    with pytest.raises(ImpossiblePlan, match=said):
+def test_a_wrong_variant_is_refused_with_advice(name: str, message: str) -> None:
+    with pytest.raises(ImpossiblePlan, match=message):
         plan(random.Random(0), [name], THREE, HALF_MINUTE)
 
 
 def test_no_stock_fault_names_an_rpc() -> None:
-    assert "RPC'" not in repr([forms_of(name, node_names(5), FAULT_KINDS) for name in FAULT_KINDS])
+    assert "RPC'" not in repr(
+        [templates_of(name, node_names(5), FAULT_KINDS) for name in FAULT_KINDS]
+    )
 
 
 def test_one_node_cannot_be_partitioned() -> None:
@@ -203,8 +205,8 @@ def test_no_time_is_refused() -> None:
 
 def test_an_impossible_pace_is_refused() -> None:
     with pytest.raises(ImpossiblePlan, match=r"duration: the minimum \(5 ns"):
-        Pace(duration_min_ns=5, duration_max_ns=4)
+        FaultTiming(duration_min_ns=5, duration_max_ns=4)
     with pytest.raises(ImpossiblePlan, match="interval: 3 ns has no room"):
-        Pace(interval_ns=3)
+        FaultTiming(interval_ns=3)
     with pytest.raises(ImpossiblePlan, match="must not be negative"):
-        Pace(first_ns=-1)
+        FaultTiming(first_ns=-1)

@@ -13,7 +13,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import SECOND, Nanos
 from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.nemesis import schedule, supported, toml_schedule
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import kind_of
@@ -52,7 +52,7 @@ class Store(Base):
 
 
 def faults(made: System, kind: str) -> set[str]:
-    return set(map(kind_of, faults_of(catalogue_of(made).forms(kind, THREE))))
+    return set(map(kind_of, faults_of(catalogue_of(made).templates(kind, THREE))))
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_own_faults_are_planned_and_stored() -> None:
     assert schedule.decode(schedule.encode(planned)) == planned
     catalogue.check(planned)
     with pytest.raises(MalformedSchedule, match="step 0: name: the system has no fault"):
-        STOCK.check(planned)
+        SIMULATOR_CATALOGUE.check(planned)
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
 
 
 @pytest.mark.parametrize(
-    ("lines", "said"),
+    ("lines", "message"),
     [
         ('kind = "compat"', "3: kind: .*compact, read-only"),
         ('kind = "compact"\ntarget = "role:proxy"', "4: target: 'proxy' is not .*router, shard"),
@@ -146,13 +146,13 @@ def test_toml_names_own_faults_and_roles(lines: str, expected: object) -> None:
         ),
     ],
 )
-def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
-    with pytest.raises(MalformedSchedule, match=said):
+def test_toml_refuses_what_the_system_lacks(lines: str, message: str) -> None:
+    with pytest.raises(MalformedSchedule, match=message):
         toml_schedule.read(f"[[fault]]\nat = 1\n{lines}", THREE, catalogue_of(Store()))
 
 
 @pytest.mark.parametrize(
-    ("name", "target", "said"),
+    ("name", "target", "message"),
     [
         ("power", "any", "has this name"),
         ("all", "any", "has this name"),
@@ -160,9 +160,9 @@ def test_toml_refuses_what_the_system_lacks(lines: str, said: str) -> None:
         ("compact", "boss", "target: 'boss' is not one of leader"),
     ],
 )
-def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, said: str) -> None:
+def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, message: str) -> None:
     members: dict[str, Any] = {name: fault(target=target)(lambda *_: None)}
-    with pytest.raises(BadInput, match=rf"test_supported\.py:\d+.*{said}"):
+    with pytest.raises(BadInput, match=rf"test_supported\.py:\d+.*{message}"):
         catalogue_of(system(command=method, **members))
 
 
@@ -188,10 +188,10 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
         lambda *_: {Capability.CLOCK: Mechanism("magic", unsupported_reason)},
     )
     catalogue = catalogue_of(Store())
-    catalogue.forms("kill", THREE)
+    catalogue.templates("kill", THREE)
     assert not tried
     with pytest.raises(ImpossiblePlan, match=r"clock:skew: the kernel refuses \(ask"):
-        catalogue.forms("clock:skew", THREE)
+        catalogue.templates("clock:skew", THREE)
     written = '[[fault]]\nat = 1\nkind = "clock:bump"\ntarget = "any"\noffset = "1 s"'
     with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
@@ -225,7 +225,7 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
 
 
 def test_all_damages_only_a_system_that_tolerates_it() -> None:
-    frail, sturdy = (
+    intolerant, tolerant = (
         system(command=method),
         system(command=method, files=Files(tolerates_damage=True)),
     )
@@ -236,12 +236,12 @@ def test_all_damages_only_a_system_that_tolerates_it() -> None:
         "damage:restore",
         "damage:wipe",
     }
-    assert faults(frail, "damage") == five
-    assert five.isdisjoint(faults(frail, "disk"))
-    assert "damage" not in catalogue_of(frail).default_kinds()
-    left_out = catalogue_of(frail).excluded_kinds(THREE)
+    assert faults(intolerant, "damage") == five
+    assert five.isdisjoint(faults(intolerant, "disk"))
+    assert "damage" not in catalogue_of(intolerant).default_kinds()
+    left_out = catalogue_of(intolerant).excluded_kinds(THREE)
     assert left_out["only on request, or with Files(tolerates_damage=...)"] == ["damage"]
-    assert "damage" in catalogue_of(sturdy).default_kinds()
+    assert "damage" in catalogue_of(tolerant).default_kinds()
 
 
 def test_damage_keeps_to_the_variants_that_a_system_tolerates() -> None:

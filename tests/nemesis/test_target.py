@@ -55,8 +55,8 @@ def test_an_unknown_leader_is_replaced_and_the_note_says_so() -> None:
 
 
 def test_a_follower_is_never_the_leader() -> None:
-    drawn = {resolve(Follower(), (N0, N1, N2), N1, random.Random(s)).nodes for s in range(50)}
-    assert drawn == {(N0,), (N2,)}
+    sampled = {resolve(Follower(), (N0, N1, N2), N1, random.Random(s)).nodes for s in range(50)}
+    assert sampled == {(N0,), (N2,)}
 
 
 def test_the_follower_of_a_single_node_is_that_node() -> None:
@@ -98,9 +98,11 @@ SOURCES = {N0: N1, N2: N1, N3: N2, N4: N3}
     ],
 )
 def test_roles_in_a_chain_are_found(role: Target, nodes: set[NodeId], note: str) -> None:
-    drawn = [resolve(role, (N0, N1, N2, N3, N4), N1, random.Random(s), SOURCES) for s in range(30)]
-    assert {found.nodes[0] for found in drawn} == nodes
-    assert {found.note for found in drawn} == {note}
+    sampled = [
+        resolve(role, (N0, N1, N2, N3, N4), N1, random.Random(s), SOURCES) for s in range(30)
+    ]
+    assert {found.nodes[0] for found in sampled} == nodes
+    assert {found.note for found in sampled} == {note}
 
 
 def test_nobody_pulls_from_a_leader_that_is_not_known() -> None:

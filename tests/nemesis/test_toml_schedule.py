@@ -8,7 +8,7 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay, SlowLinks
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, forms_of
+from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, faults_of, templates_of
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.nemesis.toml_schedule import read, write
@@ -146,7 +146,7 @@ def test_mistake_is_reported_with_its_line_and_field(old: str, new: str, problem
     assert str(raised.value).startswith(problem)
 
 
-def test_a_time_in_nanoseconds_is_told_by_the_name_it_was_given() -> None:
+def test_a_time_in_nanoseconds_is_reported_by_the_name_it_was_given() -> None:
     with pytest.raises(MalformedSchedule) as raised:
         read(GOOD.replace('latency = "30 ms"', "latency_ns = true"), NODES)
     assert str(raised.value).startswith("21: latency_ns: ")
@@ -154,7 +154,9 @@ def test_a_time_in_nanoseconds_is_told_by_the_name_it_was_given() -> None:
 
 @pytest.mark.parametrize("name", FAULT_KINDS)
 def test_the_faults_of_every_name_are_written_and_read_again(name: str) -> None:
-    steps = [timed(0, 1, fault) for fault in faults_of(forms_of(name, SAMPLE_NODES, FAULT_KINDS))]
+    steps = [
+        timed(0, 1, fault) for fault in faults_of(templates_of(name, SAMPLE_NODES, FAULT_KINDS))
+    ]
     schedule = Schedule(steps=(*steps, heal_at(MS)))
     assert read(write(schedule), SAMPLE_NODES, Catalogue()) == schedule
 

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.base.names import MS, SECOND, Nanos, NodeId
 from hearsay.nemesis import schedule, toml_schedule
-from hearsay.nemesis.catalogue import STOCK, Catalogue
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
 from hearsay.nemesis.errors import MalformedSchedule, NoTarget
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.base import ClusterView
@@ -66,7 +66,7 @@ def test_trigger_is_read_from_toml_and_survives_json() -> None:
 )
 def test_bad_trigger_is_refused_with_line_and_field(when: str, error: str) -> None:
     with pytest.raises(MalformedSchedule) as raised:
-        toml_schedule.read(KILL + when, NODES, STOCK)
+        toml_schedule.read(KILL + when, NODES, SIMULATOR_CATALOGUE)
     assert str(raised.value).startswith(error)
 
 
@@ -100,12 +100,15 @@ def test_starting_node_can_be_hit_but_makes_no_majority() -> None:
 
 @pytest.mark.parametrize(
     ("catalogue", "events"),
-    [(LIVE, {LogsLine, ChangesFile, BecomesLeader, Restarts}), (STOCK, {BecomesLeader, Restarts})],
+    [
+        (LIVE, {LogsLine, ChangesFile, BecomesLeader, Restarts}),
+        (SIMULATOR_CATALOGUE, {BecomesLeader, Restarts}),
+    ],
 )
 def test_drawn_faults_wait_for_visible_events_and_never_overlap(
     catalogue: Catalogue, events: set[type]
 ) -> None:
-    drawn = set[type]()
+    sampled = set[type]()
     for seed in range(30):
         until = Nanos((1 + 2 * seed) * SECOND)
         kinds = ("kill", "partition")
@@ -113,8 +116,8 @@ def test_drawn_faults_wait_for_visible_events_and_never_overlap(
         check_against_cluster(made, NODES)
         assert all(one.end_ns <= other.at_ns <= until for one, other in pairwise(made.steps))
         assert all(step.when is not None and step.when.within_ns for step in made.steps[1::2])
-        drawn |= {type(step.when) for step in made.steps[1::2]}
-    assert drawn == events
+        sampled |= {type(step.when) for step in made.steps[1::2]}
+    assert sampled == events
 
 
 @pytest.mark.parametrize(

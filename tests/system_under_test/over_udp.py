@@ -70,9 +70,9 @@ class Client:
             case _:
                 raise NotImplementedError(call)
 
-    def ask(self, *words: object) -> Any:
+    def ask(self, *args: object) -> Any:
         name = next(NAMES)
-        self.socket.send(json.dumps([name, *words]).encode())
+        self.socket.send(json.dumps([name, *args]).encode())
         while (answer := json.loads(self.socket.recv(1000)))[0] != name:
             pass
         return answer[1]

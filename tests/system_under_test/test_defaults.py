@@ -32,7 +32,7 @@ def test_a_system_states_its_default_faults_and_time_out(nodes: int) -> None:
     assert other.operation_timeout_ms == 1000
 
 
-def test_only_a_single_maelstrom_node_may_be_partitioned_in_vain() -> None:
+def test_only_a_single_maelstrom_node_may_be_partitioned_without_effect() -> None:
     options = options_of(nodes=1, faults="partition")
     assert len(resolve(options).schedule.steps) == 1  # The final healing.
     assert "does nothing" in describe_omitted_faults(options, load_catalogue(options))[0]
@@ -81,12 +81,12 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
 )
 def test_the_repeat_command_makes_the_same_run(typed: dict[str, Any]) -> None:
     options = options_of(**typed)
-    words = shlex.split(command_for(options, system_for(options)))
-    parsed = get_command(app).commands["run"].make_context("run", words[2:]).params  # type: ignore[attr-defined]
+    args = shlex.split(command_for(options, system_for(options)))
+    parsed = get_command(app).commands["run"].make_context("run", args[2:]).params  # type: ignore[attr-defined]
     again = {one.identifier: parsed[one.identifier] for one in OPTIONS.values()}
     assert options_of(**again) == options
-    assert typed.get("workload", "lin-kv") in words
-    assert words.count("--option") == len(typed.get("options", ()))
+    assert typed.get("workload", "lin-kv") in args
+    assert args.count("--option") == len(typed.get("options", ()))
 
 
 @pytest.mark.parametrize(("options", "outlasts"), [({"availability": "total"}, True), ({}, False)])

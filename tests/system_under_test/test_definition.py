@@ -23,7 +23,7 @@ from hearsay import (
     System,
 )
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import register_object
+from hearsay.base.loading import import_path_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.planning.system_file import load_system
@@ -48,14 +48,14 @@ def system(**members: Any) -> System:
 
 
 def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
-    name = register_object(made, System, "system")
+    name = import_path_of(made, System, "system")
     assert name is not None
     run_options = RunOptions(seed=1, system=name, faults=faults, **options)
     return resolve(run_options, objects=UserObjects(system=made)).options
 
 
 @pytest.mark.parametrize(
-    ("members", "said"),
+    ("members", "message"),
     [
         ({}, "Store needs exactly one of these methods"),
         ({"command": method, "address": method}, "Store needs exactly one of these methods"),
@@ -79,14 +79,14 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
 )
-def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> None:
+def test_an_incomplete_system_is_refused(members: dict[str, Any], message: str) -> None:
     with pytest.raises(BadInput) as refused:
         prepared(system(**members))
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
 @pytest.mark.parametrize(
-    ("make", "said"),
+    ("make", "message"),
     [
         (lambda: Files(durable="*.log"), "Files.durable is '*.log', not a tuple"),
         (lambda: Files(durable=("**.log",)), "relative to the node's directory"),
@@ -105,10 +105,12 @@ def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> 
         (lambda: Campaign(nodes=(0,)), "not a tuple of numbers of nodes"),
     ],
 )
-def test_a_wrong_setting_is_refused_where_it_is_made(make: Callable[[], object], said: str) -> None:
+def test_a_wrong_setting_is_refused_where_it_is_made(
+    make: Callable[[], object], message: str
+) -> None:
     with pytest.raises(ValueError, match=r".") as refused:
         make()
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
 class Unreplicated(Base):
@@ -161,7 +163,7 @@ def test_options_and_helpers_may_resemble_members() -> None:
     prepared(WithHelpers(), settings={"log": "yes", "durable": "yes"})
 
 
-def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
+def test_nodes_that_run_elsewhere_support_what_their_methods_allow() -> None:
     bare = system(address=method)
     prepared(bare, "slow", "connections:reset", "partition")
     with pytest.raises(BadInput) as refused:

@@ -13,7 +13,7 @@ from hearsay.histories.call import Failed, Indeterminate
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.nemesis.catalogue import STOCK
+from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
 from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
@@ -59,7 +59,7 @@ at = 4.5
 kind = "connections:reset"
 target = "all"
 """
-MENDED = 'self.log.write(json.dumps([key, value]) + "\\n")\n        self.log.flush()'
+FIXED = 'self.log.write(json.dumps([key, value]) + "\\n")\n        self.log.flush()'
 BROKEN = 'self.log.write(json.dumps([key, value]) + "\\n")'
 
 
@@ -94,12 +94,12 @@ def test_the_lost_writes_of_the_worked_example_are_found_and_explained(tmp_path:
 
 @pytest.mark.deep
 @pytest.mark.live
-def test_the_mended_example_is_valid_and_what_a_dead_node_is_asked_has_failed(
+def test_the_fixed_example_is_valid_and_what_a_dead_node_is_asked_has_failed(
     tmp_path: Path,
 ) -> None:
     text = (STORE / "server.py").read_text(encoding="utf-8")
     assert BROKEN in text
-    system = system_in(tmp_path, text.replace(BROKEN, MENDED))
+    system = system_in(tmp_path, text.replace(BROKEN, FIXED))
     done = hearsay(
         *("run", "--system", system, "--nodes", "1", *schedule_in(tmp_path, DISTURBANCES)),
         *("--seed", "2", "--store", tmp_path / "runs"),
@@ -125,7 +125,7 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    ("does", "code", "said"),
+    ("does", "code", "message"),
     [
         (
             "import subprocess\n"
@@ -147,10 +147,10 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
     ids=["leaves processes and exits", "knows no compare-and-set", "blocks after a while"],
 )
 def test_whatever_a_client_does_the_run_ends_without_a_verdict_of_valid(
-    tmp_path: Path, does: str, code: int, said: str
+    tmp_path: Path, does: str, code: int, message: str
 ) -> None:
     text = (STORE / "server.py").read_text(encoding="utf-8")
-    system = system_in(tmp_path, text.replace(BROKEN, MENDED))
+    system = system_in(tmp_path, text.replace(BROKEN, FIXED))
     client = system.read_text(encoding="utf-8")
     begins = "async def call(self, call: Call) -> Outcome:\n"
     assert begins in client
@@ -160,14 +160,14 @@ def test_whatever_a_client_does_the_run_ends_without_a_verdict_of_valid(
         *("--time", "2", "--seed", "1", "--store", tmp_path / "runs"),
     )
     assert done.returncode == code, done
-    assert said in done.stdout + done.stderr
+    assert message in done.stdout + done.stderr
     assert f"{system}:" in done.stdout + done.stderr
     assert list(survivors(str(system))) == []
 
 
 def test_a_client_waits_as_long_as_the_option_says() -> None:
     options = RunOptions(seed=1, system="store.py", operation_timeout_ms=1000)
-    driver = make_driver(options, workload_of(options), plan_faults(options, STOCK))
+    driver = make_driver(options, workload_of(options), plan_faults(options, SIMULATOR_CATALOGUE))
     driver.start(Nanos(0))
     second = Nanos(1_000_000_000)
     began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, WriteEvent)]
@@ -178,7 +178,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (("--system", "missing.py"), "--system: missing.py: FileNotFoundError"),
         (("--system", "broken.py"), "--system: broken.py: NameError"),
@@ -198,12 +198,12 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
     ],
 )
 def test_object_that_is_no_system_is_refused_by_name(
-    tmp_path: Path, arguments: tuple[str, ...], said: str
+    tmp_path: Path, arguments: tuple[str, ...], message: str
 ) -> None:
     shutil.copy(STORE / "system.py", tmp_path)
     (tmp_path / "broken.py").write_text("system = undefined\n", encoding="utf-8")
     (tmp_path / "ends.py").write_text("raise SystemExit(0)\n", encoding="utf-8")
     done = hearsay_here("run", *arguments, cwd=tmp_path)
     assert done.returncode == 2, done
-    assert done.stderr.startswith(f"hearsay: {said}")
+    assert done.stderr.startswith(f"hearsay: {message}")
     assert not (tmp_path / "runs").exists()

@@ -65,7 +65,7 @@ def test_an_option_has_the_type_that_its_class_declares(
 
 
 @pytest.mark.parametrize(
-    ("name", "text", "said"),
+    ("name", "text", "message"),
     [
         ("lease", "5", "--set lease: Store has no such option; did you mean lease_s?"),
         ("ports", "a", "Store has no such option"),
@@ -78,11 +78,11 @@ def test_an_option_has_the_type_that_its_class_declares(
     ],
 )
 def test_an_unknown_option_and_a_wrong_value_are_refused_by_name(
-    name: str, text: str, said: str
+    name: str, text: str, message: str
 ) -> None:
     with pytest.raises(BadInput) as refused:
         with_settings(Store(), {name: text})
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
 def test_options_are_listed_in_their_order() -> None:

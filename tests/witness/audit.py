@@ -57,8 +57,8 @@ def audit(schedule: Path, seconds: int, network: str = "proxies") -> dict[str, o
     ]
     entries = [
         msgspec.json.decode(line, type=Entry)
-        for diary in sorted(run.directory.nodes.glob("*.diary"))
-        for line in diary.read_bytes().splitlines()
+        for journal in sorted(run.directory.nodes.glob("*.diary"))
+        for line in journal.read_bytes().splitlines()
         if line.endswith(b"}")
     ]
     found: dict[str, object] = {law: it for it in entries for law in violations(it, periods)}

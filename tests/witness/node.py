@@ -71,8 +71,8 @@ def pause() -> None:
 def note(kind: Kind, detail: str, began_ns: int) -> None:
     name, now_ns = sys.argv[1], true_monotonic_ns()
     entry = Entry(node=name, kind=kind, detail=detail, began_ns=began_ns, ended_ns=now_ns)
-    with Path(f"../{name}.diary").open("ab") as diary:
-        diary.write(b"\n" + msgspec.json.encode(entry))  # A kill may have torn the last line.
+    with Path(f"../{name}.diary").open("ab") as journal:
+        journal.write(b"\n" + msgspec.json.encode(entry))  # A kill may have torn the last line.
 
 
 def parse_address(address: str) -> tuple[str, int]:

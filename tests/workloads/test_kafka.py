@@ -96,9 +96,9 @@ WRONG: dict[str, tuple[Listing, str]] = {
 }
 
 
-@pytest.mark.parametrize("mistake", WRONG)
-def test_wrong_broker_is_named(mistake: str) -> None:
-    listing, kind = WRONG[mistake]
+@pytest.mark.parametrize("bug", WRONG)
+def test_wrong_broker_is_named(bug: str) -> None:
+    listing, kind = WRONG[bug]
     verdict = KafkaChecker().check(run(listing), Budget())
     assert isinstance(verdict, Invalid)
     assert kind in {each.kind for each in verdict.anomalies}
@@ -113,18 +113,18 @@ def test_consumer_resumes_at_the_committed_offset_and_commits_what_it_polled() -
             assigned = {step.key for step, _ in steps}
             due = {at: due[at] for at in due if at[0] != op.process or at[1] in assigned}
         for step, answer in steps:
-            place = op.process, step.key
+            consumer = op.process, step.key
             match step, answer:
                 case ListCommitted(), _ if isinstance(op.outcome, Ok):
-                    due.setdefault(place, answer or 0)
+                    due.setdefault(consumer, answer or 0)
                     resumed_by |= {op.process} if answer else set()
                 case Poll(start=start), _:
-                    assert start == due[place]
+                    assert start == due[consumer]
                     widest = max(widest, len(steps))
                     if isinstance(answer, tuple) and answer and isinstance(answer[-2], int):
-                        due[place] = answer[-2] + 1
+                        due[consumer] = answer[-2] + 1
                 case Commit(offset=offset), _:
-                    assert offset + 1 == due[place]
+                    assert offset + 1 == due[consumer]
                 case _:
                     pass
     assert widest > 1

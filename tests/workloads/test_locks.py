@@ -51,7 +51,7 @@ def played(hold_ms: int, lease_ms: int) -> list[SimulatedCall]:
 
 
 @pytest.mark.parametrize("hold_ms", [0, 70])
-def test_a_process_holds_its_lock_as_long_as_it_is_told_and_makes_no_other_call(
+def test_a_process_holds_its_lock_as_long_as_configured_and_makes_no_other_call(
     hold_ms: int,
 ) -> None:
     done = played(hold_ms, lease_ms=1_000)

@@ -121,9 +121,9 @@ def plan_of(
 KINDS: Final = (*SIMULATED_FAULTS.default_kinds(), *variants_of("calls"))
 PAIRS: Final = [
     pytest.param(
-        workload, kind, marks=[pytest.mark.deep] if place % len(WORKLOADS) != number else []
+        workload, kind, marks=[pytest.mark.deep] if position % len(WORKLOADS) != number else []
     )
-    for place, kind in enumerate(KINDS)
+    for position, kind in enumerate(KINDS)
     for number, workload in enumerate(WORKLOADS)
 ]
 """All (workload, kind of fault) pairs.
@@ -184,7 +184,7 @@ def bugs_found_by(workload: str) -> str:
     return ", ".join(f"{bug} ({' and '.join(sorted(seen))})" for bug, seen in found.items())
 
 
-def judged_alike(store: Path, simulated: SimulationResult) -> Verdict:
+def checked_alike(store: Path, simulated: SimulationResult) -> Verdict:
     """Return a run's verdict, ignoring the checkers that need traces.
 
     Assert that checking its journal as a file gives that verdict, with and without ``--workload``.
@@ -234,5 +234,5 @@ def test_that_run_passes_without_the_bug_and_files_get_the_same_verdicts(
     assert simulated is not None
     correct = simulate(simulated.plan, CORRECT)
     assert not found_by_workload(correct), f"{workload} also blames correct nodes"
-    assert isinstance(judged_alike(tmp_path, simulated), Invalid)
-    assert not isinstance(judged_alike(tmp_path, correct), Invalid)
+    assert isinstance(checked_alike(tmp_path, simulated), Invalid)
+    assert not isinstance(checked_alike(tmp_path, correct), Invalid)

@@ -41,7 +41,7 @@ def answer(call: Call) -> Ok:
     return Ok(None) if isinstance(call, Read | CompareAndSet) else Ok()
 
 
-def test_counters_also_go_down_if_they_are_told_to() -> None:
+def test_counters_also_go_down_on_request() -> None:
     chosen = workload("counter", {"decrements-percent": 50, "reads-percent": 0})
     steps = [one.call.by for one in played(chosen) if isinstance(one.call, Increment)]
     assert {*steps} == {*range(-5, 0), *range(1, 6)}
@@ -98,7 +98,7 @@ def test_an_option_out_of_bounds_is_refused_by_name(name: str) -> None:
         ),
     ],
 )
-def test_impossible_option_is_refused_in_a_sentence(texts: list[str], problem: str) -> None:
+def test_impossible_option_is_refused_in_a_message(texts: list[str], problem: str) -> None:
     with pytest.raises(BadSetting) as caught:
         settings("register", texts)
     assert str(caught.value).startswith(problem)
@@ -117,14 +117,14 @@ def test_a_stored_setting_that_the_workload_does_not_have_is_refused() -> None:
         workload("poetry")
 
 
-def test_clients_repeat_nothing_and_stay_where_they_are_unless_told() -> None:
+def test_clients_repeat_nothing_and_stay_where_they_are_unless_configured() -> None:
     assert policy_of(clients({})) == ClientPolicy(retries=Retries.NONE, round_robin=False)
     chosen = clients({"retries": "exactly-once", "clients": "roaming", "reads-percent": 3})
     assert policy_of(chosen) == ClientPolicy(retries=Retries.EXACTLY_ONCE, round_robin=True)
 
 
 @pytest.mark.parametrize("percent", [0, 10, 90, 100])
-def test_the_share_of_reads_is_the_one_asked_for(percent: int) -> None:
+def test_the_share_of_reads_is_the_one_requested(percent: int) -> None:
     calls = [one.call for one in played(workload("list", {"reads-percent": percent}), 3_000)]
     reads = sum(isinstance(call, Read) for call in calls)
     assert abs(reads / len(calls) - percent / 100) < 0.03
@@ -158,7 +158,7 @@ def test_a_hot_key_is_replaced_before_the_others_are() -> None:
     assert all(calls[f"k{number}"] < 100 for number in range(5))
 
 
-def test_values_of_a_cas_register_are_few_and_distributed_as_told() -> None:
+def test_values_of_a_cas_register_are_few_and_distributed_as_configured() -> None:
     chosen = workload("cas-register", {"values": 3, "value-distribution": "hot"})
     calls = [one.call for one in played(chosen, 2_000)]
     written = Counter(call.value for call in calls if isinstance(call, Write))

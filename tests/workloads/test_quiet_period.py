@@ -61,7 +61,7 @@ def test_counters_get_maelstroms_calls(workload: str, least: int, reads: float) 
     assert calls.count(Read("k0")) / len(calls) == pytest.approx(reads, abs=0.06)
 
 
-def judged(workload: str, *lines: str) -> Verdict:
+def checked(workload: str, *lines: str) -> Verdict:
     """Check a run whose final reads begin at 100; process p asks the node np."""
     parsed = parse_history("\n".join(lines))
     ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
@@ -78,23 +78,23 @@ def kinds(verdict: Verdict) -> list[str]:
 @pytest.mark.parametrize("ending", ["ok [0, 1]", "unknown (lost) [0, ?]"])
 def test_a_lost_element_is_named_with_the_nodes_that_lack_it(ending: str) -> None:
     start = f"10: add s 7: {ending}", "0: read s -> [7] [2, 3]", "0: read s -> [7] [100, 101]"
-    verdict = judged("g-set", *start, "1: read s -> [] [100, 101]", "2: read s -> [] [100, 101]")
+    verdict = checked("g-set", *start, "1: read s -> [] [100, 101]", "2: read s -> [] [100, 101]")
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].headline.endswith("is missing in the end at n1, n2")
-    assert not kinds(judged("g-set", *start, "1: read s -> [7] [100, 101]"))
+    assert not kinds(checked("g-set", *start, "1: read s -> [7] [100, 101]"))
 
 
 def test_a_node_without_a_final_answer_is_never_valid() -> None:
     start = "0: add s 7: ok [0, 1]", "1: read s -> [] [2, 3]", "0: read s -> [7] [100, 101]"
     silent = "1: read s: unknown (no answer) [100, ?]"
-    assert isinstance(judged("g-set", *start), Inconclusive)
-    assert kinds(judged("g-set", *start, silent)) == ["no-final-answer"]
-    assert not kinds(judged("g-set", *start, silent, "11: read s -> [7] [102, 103]"))
+    assert isinstance(checked("g-set", *start), Inconclusive)
+    assert kinds(checked("g-set", *start, silent)) == ["no-final-answer"]
+    assert not kinds(checked("g-set", *start, silent, "11: read s -> [7] [102, 103]"))
 
 
 @pytest.mark.parametrize("value", range(-3, 8))
 def test_an_early_read_of_a_counter_may_be_stale_but_not_invented(value: int) -> None:
-    verdict = judged(
+    verdict = checked(
         "pn-counter",
         "0: increment c 4: ok [0, 1]",
         "0: increment c -2: ok [2, 3]",

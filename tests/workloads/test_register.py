@@ -127,7 +127,7 @@ def test_without_calls_there_is_nothing_to_read_at_the_end() -> None:
     assert simulate(WORKLOADS["register"].final_generator(()), concurrency=3, answer=Store(1)) == []
 
 
-def judged(done: list[SimulatedCall]) -> Verdict:
+def checked(done: list[SimulatedCall]) -> Verdict:
     ops = [
         op_of(index, one.process, one.call, one.outcome, (one.invoked, one.completed))
         for index, one in enumerate(done)
@@ -137,8 +137,8 @@ def judged(done: list[SimulatedCall]) -> Verdict:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_correct_store_is_judged_valid(seed: int) -> None:
-    assert isinstance(judged(played(seed)), Valid)
+def test_a_correct_store_is_checked_valid(seed: int) -> None:
+    assert isinstance(checked(played(seed)), Valid)
 
 
 def test_a_stale_read_on_one_key_of_many_is_found_and_the_key_named() -> None:
@@ -152,7 +152,7 @@ def test_a_stale_read_on_one_key_of_many_is_found_and_the_key_named() -> None:
         and one.invoked > 1_000
     )
     done[at] = stale._replace(outcome=Ok(None))
-    verdict = judged(done)
+    verdict = checked(done)
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert stale.call.key in anomaly.explanation
@@ -160,4 +160,4 @@ def test_a_stale_read_on_one_key_of_many_is_found_and_the_key_named() -> None:
 
 
 def test_a_run_in_which_little_was_answered_is_no_proof() -> None:
-    assert isinstance(judged(played(1, calls=20)), Inconclusive)
+    assert isinstance(checked(played(1, calls=20)), Inconclusive)

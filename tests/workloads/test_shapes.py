@@ -12,7 +12,7 @@ from hearsay.histories.pairing import pair_events
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import has_shape, shapes_of
-from tests.hearsay.memory_cluster import Manners, run_in_memory
+from tests.hearsay.memory_cluster import Behaviour, run_in_memory
 
 READ = Read("x")
 
@@ -21,7 +21,7 @@ READ = Read("x")
 def test_correct_answers_have_the_declared_shapes(workload: str) -> None:
     options = RunOptions(seed=1, workload=workload, faults=(), time_s=1, concurrency=3)
     history, shapes = (
-        pair_events(run_in_memory(options, Manners())),
+        pair_events(run_in_memory(options, Behaviour())),
         shapes_of(WORKLOADS[workload].answers),
     )
     assert {type(op.call) for op in history} == set(shapes)

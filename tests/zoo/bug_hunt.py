@@ -100,7 +100,7 @@ class HuntSummary:
         return median(hunt.seconds for hunt in self.hunts)
 
     @property
-    def disappoints(self) -> bool:
+    def is_unexpected(self) -> bool:
         """Return whether the hunts did worse than expected.
 
         With correct nodes, that means that some run was invalid. With a bug that random runs should
@@ -116,7 +116,7 @@ def hunt(
     number: int,
     budget: HuntBudget,
     spent: Callable[[], float],
-    judging: Callable[[], Budget],
+    checking: Callable[[], Budget],
     *,
     explorer: Explorer = unchanged,
 ) -> Hunt:
@@ -135,10 +135,10 @@ def hunt(
     plan: Plan | None = None
     for seed in range(first, first + budget.runs_max):
         simulated = simulate(explorer(plan_for_mutant(seed, mutant, guided=seed % 4 != 1)))
-        found = anomaly_labels(simulated.verdicts(judging()))
+        found = anomaly_labels(simulated.verdicts(checking()))
         virtual_ns += simulated.time
         runs += 1
-        if found and mutant is not None and _accuses_correct(simulated.plan, judging()):
+        if found and mutant is not None and _blames_correct(simulated.plan, checking()):
             found, false_alarms = (), false_alarms + 1
         plan = simulated.plan if found else None
         if found or spent() - began >= budget.seconds_max:
@@ -155,8 +155,8 @@ def hunt(
     )
 
 
-def _accuses_correct(plan: Plan, judging: Budget) -> bool:
-    return bool(anomaly_labels(simulate(plan, NO_MUTANT).verdicts(judging)))
+def _blames_correct(plan: Plan, checking: Budget) -> bool:
+    return bool(anomaly_labels(simulate(plan, NO_MUTANT).verdicts(checking)))
 
 
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:

@@ -32,7 +32,7 @@ from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.pool import imap_unordered
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
-from tests.directed.checking import judge_schedule
+from tests.directed.checking import check_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,
@@ -106,11 +106,11 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
         _spread(console, "shrinking", partial(_shrink, chosen), caught, min(jobs, len(caught)))
     directed = {row.bug: _follow(row.bug) for row in rows if row.bug != CORRECT}
     console.print(_table(rows, read_steps(chosen.golden or SHRUNK), directed))
-    _say_sum(console, rows, directed)
+    _print_totals(console, rows, directed)
     if chosen.json is not None:
         _write(chosen.json, [_plain(row, directed.get(row.bug)) for row in rows])
-    disappointing = any(row.disappoints for row in rows) or not all(directed.values())
-    return ExitCode.INVALID if disappointing else ExitCode.VALID
+    missed = any(row.is_unexpected for row in rows) or not all(directed.values())
+    return ExitCode.INVALID if missed else ExitCode.VALID
 
 
 def _follow(bug: str) -> bool:
@@ -119,7 +119,7 @@ def _follow(bug: str) -> bool:
         schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
     except OSError as error:
         raise EnvironmentFailure(f"{TRANSCRIPTS / bug}.txt: {error.strerror}") from error
-    return judge_schedule(schedule) == (CATALOGUE[bug].revealed_by, ())
+    return check_schedule(schedule) == (CATALOGUE[bug].revealed_by, ())
 
 
 def _spread(
@@ -182,7 +182,7 @@ def _table(
     table.add_column("directed")
     table.add_column("found")
     for row in sorted(rows, key=lambda row: (row.bug == CORRECT, row.caught, -row.runs)):
-        missed = row.disappoints
+        missed = row.is_unexpected
         table.add_row(
             row.bug,
             f"{row.caught}/{len(row.hunts)}",
@@ -197,7 +197,9 @@ def _table(
     return table
 
 
-def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[str, bool]) -> None:
+def _print_totals(
+    console: Console, rows: Sequence[HuntSummary], directed: Mapping[str, bool]
+) -> None:
     bugs = [row for row in rows if row.bug != CORRECT]
     caught = sum(row.caught * 2 >= len(row.hunts) for row in bugs)
     if bugs:
@@ -211,7 +213,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
             runs = sum(one.runs for one in row.hunts)
             quiet = f"FALSE ALARM ({'; '.join(row.found)})" if row.caught else "no false alarm"
             console.print(f"{format_count(runs, 'run')} without a deliberate bug: {quiet}")
-        elif row.disappoints:
+        elif row.is_unexpected:
             console.print(
                 f"{row.bug} was missed, although random search usually finds it", style="red"
             )

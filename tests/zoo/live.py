@@ -45,7 +45,7 @@ def hunt_live(
     rows: list[LiveRow] = []
     for bug in bugs:
         rows.append(row := _hunted(bug, runs_max, store))
-        console.print(f"{bug}: {_said(row)}")
+        console.print(f"{bug}: {_describe(row)}")
     console.print(_table(rows))
     correct = any(row.found for row in rows if row.bug == CORRECT)
     missed = [r for r in rows if r.bug != CORRECT and r.why_not is None and not r.found]
@@ -74,7 +74,7 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
     return LiveRow(bug=bug, runs=runs_max)
 
 
-def _said(row: LiveRow) -> str:
+def _describe(row: LiveRow) -> str:
     if row.why_not is not None:
         return f"simulated only: {row.why_not}"
     if not row.found:

@@ -39,7 +39,7 @@ def test_a_bug_is_caught_and_its_seed_catches_it_again() -> None:
     assert one == hunt("skips-sync", 0, SMALL, at_no_cost, Budget)
 
 
-def test_correct_nodes_are_not_accused() -> None:
+def test_correct_nodes_are_not_blamed() -> None:
     one = hunt(CORRECT, 0, HuntBudget(runs_max=2), at_no_cost, Budget)
     assert (one.caught, one.runs) == (False, 2)
 
@@ -56,12 +56,12 @@ def test_a_guided_run_has_the_faults_that_the_bug_needs() -> None:
     assert plan.options.bug == "skips-sync"
 
 
-def test_a_bug_that_is_known_to_be_found_disappoints_when_missed() -> None:
+def test_a_bug_that_is_known_to_be_found_fails_the_hunt_when_missed() -> None:
     known = next(name for name, mutant in CATALOGUE.items() if mutant.random)
     unknown = next(name for name, mutant in CATALOGUE.items() if not mutant.random)
-    for bug, disappoints in ((known, True), (unknown, False), (CORRECT, False)):
-        assert HuntSummary(bug=bug, hunts=(a_hunt(bug, None),)).disappoints is disappoints
-    assert HuntSummary(bug=CORRECT, hunts=(a_hunt(CORRECT, 7),)).disappoints
+    for bug, is_unexpected in ((known, True), (unknown, False), (CORRECT, False)):
+        assert HuntSummary(bug=bug, hunts=(a_hunt(bug, None),)).is_unexpected is is_unexpected
+    assert HuntSummary(bug=CORRECT, hunts=(a_hunt(CORRECT, 7),)).is_unexpected
 
 
 def test_rows_come_in_the_order_of_the_catalogue_with_medians() -> None:

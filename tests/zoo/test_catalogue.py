@@ -79,5 +79,5 @@ def test_the_catalogue_believes_what_the_hunts_have_shown() -> None:
             assert CATALOGUE[name].random == (2 * row["caught"] >= len(row["hunts"])), name
 
 
-def test_of_every_bug_that_hunts_miss_it_is_said_why() -> None:
+def test_of_every_bug_that_hunts_miss_the_reason_is_given() -> None:
     assert set(MISSED) == {name for name, mutant in CATALOGUE.items() if not mutant.random}

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.directed.checking import JudgedWorld, judge_schedule
+from tests.directed.checking import CheckedEnv, check_schedule
 from tests.directed.transcript import replay
 from tests.golden_files import GoldenFiles
 from tests.zoo.command import TRANSCRIPTS
@@ -19,12 +19,12 @@ def script(name: str) -> Path:
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_the_schedule_of_a_bug_comes_out_as_written(name: str, golden: GoldenFiles) -> None:
-    golden.check(script(name), replay(script(name).read_text(), JudgedWorld().handle))
+    golden.check(script(name), replay(script(name).read_text(), CheckedEnv().handle))
 
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_the_schedule_reveals_the_bug_and_is_quiet_without_it(name: str) -> None:
-    assert judge_schedule(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
+    assert check_schedule(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
 
 
 def test_no_schedule_is_left_over() -> None:

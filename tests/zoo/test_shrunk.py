@@ -32,11 +32,13 @@ def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
-def test_a_shrunk_run_is_told_as_it_goes(path: Path, tmp_path: Path, golden: GoldenFiles) -> None:
+def test_a_shrunk_run_is_reported_as_it_goes(
+    path: Path, tmp_path: Path, golden: GoldenFiles
+) -> None:
     regression = read_regression(path)
-    retold = replace(regression, story=describe_steps(regression.plan))
-    if retold != regression:
-        golden.check(path, encode(retold).decode())
+    redescribed = replace(regression, story=describe_steps(regression.plan))
+    if redescribed != regression:
+        golden.check(path, encode(redescribed).decode())
     again = tmp_path / path.name
     again.write_bytes(encode(regression))
     assert read_regression(again) == regression

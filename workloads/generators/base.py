@@ -201,7 +201,7 @@ class Stagger(Struct, frozen=True):
     """
 
     interval: Nanos
-    draws: RngState
+    rng_state: RngState
     inner: Generator
     due: Nanos | None = None
     burst: int = 1
@@ -212,17 +212,17 @@ class Stagger(Struct, frozen=True):
             return Pending(due), self
         step, inner = self.inner.next(context)
         if not isinstance(step, Invoke):
-            return step, Stagger(self.interval, self.draws, inner, due, self.burst)
-        number, draws = next_random(self.draws)
+            return step, Stagger(self.interval, self.rng_state, inner, due, self.burst)
+        number, rng_state = next_random(self.rng_state)
         number, is_within_burst = divmod(number, self.burst)
         gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
         backlog_start = context.now - BACKLOG_INTERVALS_MAX * self.interval
         due = Nanos(max(due, backlog_start) + gap)
-        return step, Stagger(self.interval, draws, inner, due, self.burst)
+        return step, Stagger(self.interval, rng_state, inner, due, self.burst)
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
-        return Stagger(self.interval, self.draws, inner, self.due, self.burst)
+        return Stagger(self.interval, self.rng_state, inner, self.due, self.burst)
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,28 +234,28 @@ class Mix:
     """
 
     inners: tuple[Generator, ...]
-    draws: RngState
+    rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
-        inners, draws = self.inners, self.draws
+        inners, rng_state = self.inners, self.rng_state
         while inners:
-            number, next_state = next_random(draws)
+            number, next_state = next_random(rng_state)
             at = number % len(inners)
             step, inner = inners[at].next(context)
             match step:
                 case Invoke():
                     return step, Mix((*inners[:at], inner, *inners[at + 1 :]), next_state)
                 case Pending():
-                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), draws)
+                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), rng_state)
                 case Exhausted():
                     inners = inners[:at] + inners[at + 1 :]
-                    draws = next_state
+                    rng_state = next_state
                 case _:
                     assert_never(step)
-        return EXHAUSTED, Mix((), draws)
+        return EXHAUSTED, Mix((), rng_state)
 
     def update(self, completion: Completion) -> Generator:
-        return Mix(tuple(inner.update(completion) for inner in self.inners), self.draws)
+        return Mix(tuple(inner.update(completion) for inner in self.inners), self.rng_state)
 
 
 @dataclass(frozen=True, slots=True)

@@ -95,7 +95,7 @@ class CommittingConsumers:
     """
 
     inner: KeyedCalls
-    draws: RngState
+    rng_state: RngState
     consumers: Mapping[int, _Consumer] = field(default_factory=dict)
 
     def next(self, context: Context) -> tuple[Step, Generator]:
@@ -111,17 +111,17 @@ class CommittingConsumers:
             commit = Invoke(process, Txn("", consumer.uncommitted))
             return commit, replace(self, consumers=consumers)
         step, inner = self.inner.next(context)
-        draws = self.draws
+        rng_state = self.rng_state
         match step:
             case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
                 # It is never made, so it must not count as in flight.
                 inner = inner.update(Completion(context.now, process, poll, Failed("replaced")))
-                number, draws = next_random(draws)
+                number, rng_state = next_random(rng_state)
                 step = Invoke(process, self._consume(consumer, log, number))
             case _:
                 pass
         assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        return step, CommittingConsumers(inner, draws, consumers)
+        return step, CommittingConsumers(inner, rng_state, consumers)
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
@@ -133,7 +133,7 @@ class CommittingConsumers:
             for worker, consumer in self.consumers.items():
                 if consumer.process == completion.process:
                     consumers[worker] = consumer.after(call, outcome.values)
-        return CommittingConsumers(inner, self.draws, consumers)
+        return CommittingConsumers(inner, self.rng_state, consumers)
 
     def _consume(self, consumer: _Consumer, log: str, number: int) -> Txn:
         """Return a poll, or the assignment of ``log`` and some others; ``number`` is random."""

@@ -72,9 +72,9 @@ def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
     Reads that run out of time then cover the whole run. The number of items is the seed.
     """
     items = list(latest_first)
-    draws = RngState(len(items))
+    rng_state = RngState(len(items))
     for at in range(RECENT_KEYS, len(items)):
-        number, draws = next_random(draws)
+        number, rng_state = next_random(rng_state)
         other = at + number % (len(items) - at)
         items[at], items[other] = items[other], items[at]
     return tuple(items)

@@ -26,9 +26,9 @@ def rng_state_from(rng: random.Random) -> RngState:
     return RngState(rng.getrandbits(64))
 
 
-def next_random(draws: RngState) -> tuple[int, RngState]:
+def next_random(rng_state: RngState) -> tuple[int, RngState]:
     """Return a random number, uniform in 0 .. 2**64 - 1, and the stream's next state."""
-    state = (draws + _GAMMA) & _MASK
+    state = (rng_state + _GAMMA) & _MASK
     mixed = ((state ^ (state >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _MASK
     return mixed ^ (mixed >> 31), RngState(state)
@@ -37,7 +37,8 @@ def next_random(draws: RngState) -> tuple[int, RngState]:
 def reseed(generator: Any, rng: random.Random) -> Any:
     """Return a copy of ``generator`` whose random streams are reseeded from ``rng``.
 
-    Generators are dataclasses or structs; their streams are fields named ``draws``, at any depth.
+    Generators are dataclasses or structs; their streams are fields named ``rng_state``, at any
+    depth.
     """
     if isinstance(generator, tuple):
         return tuple(reseed(part, rng) for part in generator)
@@ -50,7 +51,7 @@ def reseed(generator: Any, rng: random.Random) -> Any:
     else:
         return generator
     parts = {
-        name: rng_state_from(rng) if name == "draws" else reseed(getattr(generator, name), rng)
+        name: rng_state_from(rng) if name == "rng_state" else reseed(getattr(generator, name), rng)
         for name in names
     }
     return replace_fields(generator, **parts)

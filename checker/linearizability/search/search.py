@@ -139,7 +139,9 @@ def search(
     relevant = _relevant_ops(ops, model)
     look_ahead = LookAhead(relevant, model) if looks_ahead and is_value_model(model) else None
     predecessors = _tied_predecessors(relevant)
-    state = _Search(model, budget, traced=traced, look_ahead=look_ahead, tied=bool(predecessors))
+    state = _Search(
+        model, budget, traced=traced, look_ahead=look_ahead, has_ties=bool(predecessors)
+    )
     return state.run(relevant, predecessors)
 
 
@@ -184,7 +186,7 @@ class IncrementalSearch(Generic[State]):
     """
 
     def __init__(self, model: Model[State], budget: Budget) -> None:
-        self._search = _Search(model, budget, traced=False, look_ahead=None, tied=True)
+        self._search = _Search(model, budget, traced=False, look_ahead=None, has_ties=True)
         self._returned = 0
 
     def invoke(self, op: Op, predecessor: int | None) -> None:
@@ -267,7 +269,7 @@ class _Search(Generic[State]):
         *,
         traced: bool,
         look_ahead: LookAhead | None,
-        tied: bool,
+        has_ties: bool,
     ) -> None:
         self._model = model
         self._look_ahead = look_ahead
@@ -281,7 +283,7 @@ class _Search(Generic[State]):
         """The ops in flight whose outcome is ok, keyed by their bits in the search's bitmasks."""
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
-        self._has_ties = tied
+        self._has_ties = has_ties
         """True if some op may begin at the very instant at which its process's last op ends."""
         self._predecessors: dict[int, int] = {}
         """Maps op B to op A (as bitmask bits) if a process began B the instant that A ended."""

@@ -81,13 +81,13 @@ class RegisterWrites:
         """
         ended = _START if write is None else write.completed
         later = bisect_right(self._starts, ended)
-        by_anybody = self._earliest_end[later] if later < len(self._starts) else FOREVER
+        by_any_process = self._earliest_end[later] if later < len(self._starts) else FOREVER
         if write is None:
-            return by_anybody
+            return by_any_process
         # The next write of the same process may begin at the very instant at which this one ends.
         own = self._by_process.get(write.process, [])
         later = bisect_right(own, write.index, key=_INDEX)
-        return min(by_anybody, own[later].completed) if later < len(own) else by_anybody
+        return min(by_any_process, own[later].completed) if later < len(own) else by_any_process
 
     def fresh_until(self, op: Op) -> Nanos | None:
         """Return the last moment at which the value that ``op`` saw may have been current.

@@ -20,7 +20,7 @@ from hearsay.checker.transactions.inference.client_orders import with_client_ord
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver
 from hearsay.checker.transactions.polygraph.explain import ProofBuilder
-from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, TransactionRefuter
+from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
 from hearsay.histories.formatting import join_names
@@ -83,14 +83,14 @@ def explain_no_order(
         subset = np.array(rows, dtype=np.int64)
         return infer(subhistory(inferred.columns, inferred.writes, subset, lists=lists))
 
-    def orders_of(subset: Inferred) -> OrderSolver:
+    def solver_for(subset: Inferred) -> OrderSolver:
         return OrderSolver(subset, with_client_orders(subset), budget, lists=lists)
 
     @cache
     def fails(rows: tuple[int, ...]) -> bool:
         if not rows:
             return False
-        orders = orders_of(part(rows))
+        orders = solver_for(part(rows))
         answer = (
             orders.case_search(model).answer()
             if model in FORBIDDEN_ANOMALY
@@ -102,14 +102,14 @@ def explain_no_order(
     jit_functions(_EXPECTED_CHECKS * estimate_steps(inferred.columns))
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
-    if model in ORDER_SPECS and not lists and txns <= TXNS_MAX:
+    if model in ORDER_SPECS and not lists and txns <= REFUTER_TXNS_MAX:
         refuter = TransactionRefuter(inferred, ORDER_SPECS[model])
         rows = shrink_txns(
             refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
         )
     rows = rows or _minimal_subset(range(txns), fails, budget.deadline)
     if model in FORBIDDEN_ANOMALY:
-        search = orders_of(part(rows)).case_search(model)
+        search = solver_for(part(rows)).case_search(model)
         search.answer()
         return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
     spec = ORDER_SPECS[model]

@@ -20,7 +20,7 @@ from hearsay.checker.transactions.polygraph.deduction_jit import (
 from hearsay.checker.transactions.polygraph.problem import accesses_of
 from hearsay.histories.txn_columns import OK
 
-TXNS_MAX: Final = 5_000
+REFUTER_TXNS_MAX: Final = 5_000
 """The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
 
 _WINDOW_SIZES: Final = (32, 64, 128, 256, 512)

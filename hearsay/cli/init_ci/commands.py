@@ -37,10 +37,10 @@ def init(
     file is overwritten. See 'hearsay docs ci'.
     """
     from hearsay.cli.init_ci.scaffold import write_nightly
-    from hearsay.cli.inspecting.systems import STARTER, write_starter
+    from hearsay.cli.inspecting.systems import TEMPLATE_FILE, write_template
 
     if ci:
         raise typer.Exit(write_nightly(file, deterministic=deterministic))
     if deterministic:
         raise BadOption("--deterministic", "it is for the nightly job; add --ci")
-    raise typer.Exit(write_starter(Path(file or STARTER)))
+    raise typer.Exit(write_template(Path(file or TEMPLATE_FILE)))

@@ -18,7 +18,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.init_ci.system_discovery import NamedSystem, find_system
 from hearsay.cli.init_ci.wheel import install_url, pack_wheel, wheel_name
-from hearsay.cli.inspecting.systems import starter_for
+from hearsay.cli.inspecting.systems import template_for
 from hearsay.cli.terminal import print_text
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
@@ -40,7 +40,7 @@ def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode
     if file is None:
         steps.append(f"Install {given}, here and at the workflow's TODO.")
     elif not file.exists():
-        _write_if_absent(file, starter_for(Path(_display_path(file))))
+        _write_if_absent(file, template_for(Path(_display_path(file))))
         steps.append(f"Fill in what is marked with TODO in {_display_path(file)}.")
 
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")

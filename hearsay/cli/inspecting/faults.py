@@ -84,7 +84,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
 
 def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _FaultInfo]:
     supported = catalogue.supported(nodes)
-    routine = catalogue.default_kinds(nodes)
+    default_kinds = catalogue.default_kinds(nodes)
     kinds = {}
     for kind, entry in catalogue.kinds.items():
         if kind not in supported:
@@ -95,9 +95,9 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
             kind=kind,
             summary=entry.summary,
             works=True,
-            in_all=(without_variant(kind) if is_default_variant(kind) else kind) in routine,
+            in_all=(without_variant(kind) if is_default_variant(kind) else kind) in default_kinds,
             means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
-            faults=tuple(form.describe() for form in supported[kind]),
+            faults=tuple(template.describe() for template in supported[kind]),
             why_not="; ".join(
                 f"without {some}" for some in catalogue.describe_missing(kind, nodes)
             ),

@@ -20,7 +20,7 @@ from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.system_under_test.system import System
 
-STARTER: Final = "my_system.py"
+TEMPLATE_FILE: Final = "my_system.py"
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,16 +124,16 @@ def copy_system(name: str | None, destination: Path) -> ExitCode:
     return _write(_read_template(file_of(name), destination), destination)
 
 
-def write_starter(destination: Path) -> ExitCode:
+def write_template(destination: Path) -> ExitCode:
     """Write a template for a user's system to the file ``destination``.
 
     Raises:
         BadInput: There is such a file already.
     """
-    return _write(starter_for(destination), destination)
+    return _write(template_for(destination), destination)
 
 
-def starter_for(destination: Path) -> bytes:
+def template_for(destination: Path) -> bytes:
     """Return the template for a user's system.
 
     Raise ``BadInput`` if ``destination`` cannot be its name.

@@ -155,7 +155,7 @@ def execute_campaign(
             except CannotRun as failure:
                 mounts.remove_tree(directory.path)  # Resumed, it would count these failures.
                 raise failure.error from None
-        deleted = delete_orphan_runs(store, directory.name, coordinator.findings)
+        deleted = delete_orphan_runs(store, directory.name, coordinator.results)
         summary = _write_results(directory, store, record, coordinator, end_reason)
     if deleted:
         console.print(
@@ -217,7 +217,7 @@ def _write_results(
         directory.name,
         record,
         coordinator.tasks,
-        coordinator.findings,
+        coordinator.results,
         coordinator.groups(),
         end_reason=end_reason,
         ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -228,7 +228,7 @@ def _write_results(
     directory.write(
         directory.page, render_campaign_page(summary).encode("utf-8", "xmlcharrefreplace")
     )
-    junit_xml = junit(summary, coordinator.tasks, coordinator.findings)
+    junit_xml = junit(summary, coordinator.tasks, coordinator.results)
     directory.write(directory.junit, junit_xml)
     encoded = msgspec.json.format(msgspec.json.encode(summary), indent=2)
     directory.write(directory.summary, encoded + b"\n")

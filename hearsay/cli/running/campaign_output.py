@@ -64,7 +64,7 @@ class CampaignProgress:
     def attach(self, coordinator: Coordinator, name: str, seed: int | None) -> None:
         """Print the name and size of the campaign, and how much of it was done before."""
         self._coordinator, self._printed_at_s = coordinator, coordinator.elapsed_s
-        before, limit_s = coordinator.findings.by_task, coordinator.spec.budget.seconds
+        before, limit_s = coordinator.results.by_task, coordinator.spec.budget.seconds
         self._counts.update(result.verdict for result in before.values())
         count = sum(not task.is_probe for task in coordinator.tasks)
         size = (

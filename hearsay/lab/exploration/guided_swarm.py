@@ -16,7 +16,7 @@ from msgspec import structs
 
 from hearsay.base.names import MS, PPM, SECOND
 from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, sample_setting
-from hearsay.nemesis.plan import Pace
+from hearsay.nemesis.plan import FaultTiming
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -97,7 +97,7 @@ class PlanDraft:
     network: NetworkOptions
     disk: DiskOptions
     clock: ClockOptions
-    pace: Pace
+    pace: FaultTiming
     rare_event_probability: float
     forwarding: bool
     concurrent_faults: int
@@ -174,7 +174,7 @@ def _with_short_timeouts(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         },
         network=NetworkOptions(latency_max_ns=election_ns // rng.choice((20, 100)), jitter=1.0),
         disk=DiskOptions(sync_max_ns=election_ns // rng.choice((20, 100))),
-        pace=Pace(
+        pace=FaultTiming(
             first_ns=2 * election_ns,
             duration_min_ns=int(election_ns * shortest),
             duration_max_ns=int(election_ns * (shortest + 2)),
@@ -276,7 +276,7 @@ def _with_reliable_io(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         },
         network=NetworkOptions(latency_max_ns=2 * MS),
         disk=DiskOptions(sync_max_ns=3 * MS),
-        pace=Pace(
+        pace=FaultTiming(
             first_ns=rng.choice((1, 3)) * SECOND,
             duration_min_ns=17 * election_ns,
             duration_max_ns=30 * election_ns,

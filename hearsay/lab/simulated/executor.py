@@ -63,11 +63,11 @@ LEADER_POLL_INTERVAL: Final = Nanos(5_000_000)
 _Result = TypeVar("_Result")
 
 
-class SimulatedRun:
+class SimulatedExecutor:
     """Executes one simulated run: it performs the driver's effects on a simulated cluster.
 
-    When ``run`` returns, ``events`` is the journal, and ``problem`` says why the run is incomplete,
-    or is ``None``.
+    When ``run`` returns, ``events`` is the journal, and ``abort_reason`` says why the run is
+    incomplete, or is ``None``.
     """
 
     def __init__(
@@ -76,15 +76,15 @@ class SimulatedRun:
         driver: Driver,
         cluster: SimulatedCluster,
         workload: Workload,
-        opening: JournalHeader,
+        header: JournalHeader,
         schedule: Schedule,
         rng: random.Random,
         timeouts: SessionTimeouts,
         policy: ClientPolicy,
         reads: Sequence[Consistency],
     ) -> None:
-        self.events: Final[list[Event]] = [opening]
-        self.problem: str | None = None
+        self.events: Final[list[Event]] = [header]
+        self.abort_reason: str | None = None
         self._driver = driver
         self._cluster = cluster
         self._scheduler = cluster.scheduler
@@ -95,7 +95,7 @@ class SimulatedRun:
         self._clients: dict[ProcessId, SimulatedClient] = {}
         self._nemesis = NemesisRunner(
             driver=driver,
-            parts=Controls.of(cluster),
+            controls=Controls.of(cluster),
             schedule=schedule,
             rng=rng,
             now=lambda: self._now,
@@ -152,7 +152,7 @@ class SimulatedRun:
                 case ExpediteUndo():
                     pass  # A simulated node starts at once.
                 case Finished(abort_reason=problem):
-                    self.problem = problem
+                    self.abort_reason = problem
                     self._finished.is_set = True
                 case _:
                     assert_never(effect)

@@ -27,9 +27,9 @@ def write_run(store: RunStore, record: RunRecord, simulated: SimulationResult) -
         UnwritableHistory: The journal cannot be written.
     """
     run = store.create(record)
-    opening, *rest = simulated.events
-    assert isinstance(opening, JournalHeader)
-    with JournalWriter(run.journal, opening) as journal:
+    header, *rest = simulated.events
+    assert isinstance(header, JournalHeader)
+    with JournalWriter(run.journal, header) as journal:
         for event in rest:
             journal.write(event)
     with wrap_os_errors(run.path):

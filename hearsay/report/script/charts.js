@@ -111,12 +111,12 @@ function show(id, chart) {
 function described({ instants, values, lines, format, stepped }, time) {
   const at = stepped ? lastBefore(instants, time) : nearest(instants, time);
   if (time < view.from || time > view.to || at < 0) return null;
-  const said = lines.flatMap((one, i) => {
+  const readings = lines.flatMap((one, i) => {
     const value = values[i][at];
     return value === null || value === undefined ? [] : [/** @type {Line} */ ([`${one.name}  ${format(value, false)}`, ""])];
   });
   const during = faultsDuring(time, time).map((fault) => /** @type {Line} */ ([nameOfFault(fault), "dim"]));
-  return [[seconds(time, view.span / 1000), "title"], ...said, ...during];
+  return [[seconds(time, view.span / 1000), "title"], ...readings, ...during];
 }
 
 /** @param {HTMLElement} plot @param {HTMLElement} host @param {Chart} chart */
@@ -301,10 +301,10 @@ function startCommits() {
   const instants = [...new Set([...nodes.flatMap((node) => [...node.commits.at]), END])].sort((a, b) => a - b);
   const values = nodes.map((node) => {
     const { at, value } = node.commits;
-    let place = -1;
+    let position = -1;
     return instants.map((time) => {
-      while (place + 1 < at.length && at[place + 1] <= time) place++;
-      return place < 0 ? null : value[place];
+      while (position + 1 < at.length && at[position + 1] <= time) position++;
+      return position < 0 ? null : value[position];
     });
   });
   const range = () => {

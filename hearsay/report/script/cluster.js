@@ -12,7 +12,7 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** @typedef {import("./data.js").NodeLife} NodeLife */
 /** @typedef {import("./data.js").Track} Track */
 /** @typedef {import("./tooltip.js").Line} Line */
-/** @typedef {{from: number, to: number, life: string, reason: string, role: string, term: number | null}} Stretch */
+/** @typedef {{from: number, to: number, status: string, reason: string, role: string, term: number | null}} Stretch */
 
 /** Whether anything is known of this for any node. @param {"roles" | "terms" | "commits" | "logIndex" | "sources"} track */
 export const isKnown = (track) => nodes.some((node) => node[track].at.length > 0);
@@ -38,21 +38,21 @@ function cutOffAt(node, time) {
   const silent = new Set(now.flatMap((one) => one.silent)), deaf = new Set(now.flatMap((one) => one.deaf));
   const others = [...new Set([...silent, ...deaf])].sort((one, other) => one.localeCompare(other, "en", { numeric: true }));
   /** @type {[string, string[]][]} */
-  const told = [["cut off from", others.filter((other) => silent.has(other) && deaf.has(other))],
+  const description = [["cut off from", others.filter((other) => silent.has(other) && deaf.has(other))],
     ["does not hear", others.filter((other) => !deaf.has(other))], ["not heard by", others.filter((other) => !silent.has(other))]];
-  return told.filter(([, who]) => who.length).map(([how, who]) => `${how} ${who.join(", ")}`).join("; ");
+  return description.filter(([, who]) => who.length).map(([how, who]) => `${how} ${who.join(", ")}`).join("; ");
 }
 
 /** The faults that degrade the links of each node, and what they do: "slow", "limited to 100 bytes/s with n1". */
 const degraded = new Map(nodes.map(({ name }) => [name, faults.flatMap((fault) => {
   const peers = [...new Set(fault.cuts.filter((link) => link.includes(name)).flat())].filter((peer) => peer !== name);
   const isHit = fault.degrades && (fault.cuts.length ? peers.length : fault.nodes.includes(name));
-  return isHit ? [{ fault, told: `links${peers.length ? ` with ${peers.join(", ")}` : ""}: ${fault.degrades}` }] : [];
+  return isHit ? [{ fault, description: `links${peers.length ? ` with ${peers.join(", ")}` : ""}: ${fault.degrades}` }] : [];
 })]));
 
 /** Describe which of a node's links were cut or degraded at `time`. @param {NodeLife} node @param {number} time */
 const linksAt = (node, time) => [cutOffAt(node, time), ...(degraded.get(node.name) ?? [])
-  .filter(({ fault }) => fault.began <= time && time < fault.ended).map(({ told }) => told)].filter(Boolean).join("; ");
+  .filter(({ fault }) => fault.began <= time && time < fault.ended).map(({ description }) => description)].filter(Boolean).join("; ");
 
 const paused = new Map(nodes.map((node) => [node.name, faults.filter((fault) => fault.pauses && fault.nodes.includes(node.name))]));
 
@@ -70,7 +70,7 @@ export function stateAt(node, time) {
   // A node that has been restarted, and has not told its role yet, need not have the term that it had before.
   const isStarting = isUp && role !== null && !ROLES[role] && node.roles.value.some((one) => ROLES[one] === "follower");
   return {
-    life: isUnborn ? "not started" : down ? "down" : isPaused ? "paused" : "running",
+    status: isUnborn ? "not started" : down ? "down" : isPaused ? "paused" : "running",
     reason: down && !isUnborn ? down[2] : "",
     role: isUp && role !== null ? ROLES[role].replace("_", "-") : "",
     term: isStarting ? null : valueAt(node.terms, time),
@@ -81,7 +81,7 @@ export function stateAt(node, time) {
   };
 }
 
-/** Split a node's timeline into stretches in which its role, term and `life` (running, down, …) stay the same.
+/** Split a node's timeline into stretches in which its role, term and `status` (running, down, …) stay the same.
  * @param {NodeLife} node */
 function stretchesOf(node) {
   const turns = [node.boots[0]?.[0] ?? 0, ...node.roles.at, ...node.terms.at, ...node.down.flatMap(([from, to]) => [from, to]),
@@ -89,10 +89,10 @@ function stretchesOf(node) {
   /** @type {Stretch[]} */
   const found = [];
   for (const from of [...new Set(turns)].sort((a, b) => a - b)) {
-    const { life, reason, role, term } = stateAt(node, from), last = found[found.length - 1];
-    if (last && last.life === life && last.reason === reason && last.role === role && last.term === term) continue;
+    const { status, reason, role, term } = stateAt(node, from), last = found[found.length - 1];
+    if (last && last.status === status && last.reason === reason && last.role === role && last.term === term) continue;
     if (last) last.to = from;
-    found.push({ from, to: END, life, reason, role, term });
+    found.push({ from, to: END, status, reason, role, term });
   }
   return found;
 }
@@ -102,16 +102,16 @@ const stretches = nodes.map(stretchesOf);
  * ends wherever one of them begins or ends. @param {NodeLife} node */
 function absencesOf(node) {
   const turns = [...cuts.get(node.name) ?? [], ...degraded.get(node.name) ?? []].flatMap(({ fault }) => [fault.began, fault.ended]).sort((a, b) => a - b);
-  return turns.map((from, i) => ({ from, to: turns[i + 1] ?? from, told: linksAt(node, from), shade: cutOffAt(node, from) ? "cut" : "other" }))
-    .filter(({ from, to, told }) => to > from && told);
+  return turns.map((from, i) => ({ from, to: turns[i + 1] ?? from, description: linksAt(node, from), shade: cutOffAt(node, from) ? "cut" : "other" }))
+    .filter(({ from, to, description }) => to > from && description);
 }
 const absences = nodes.map(absencesOf);
 
 /** Call `visit` for each visible stretch of a node, with its left and right edge in pixels.
- * @param {number} place Index into `nodes` @param {import("./view.js").View} shown @param {number} width
+ * @param {number} nodeIndex Index into `nodes` @param {import("./view.js").View} shown @param {number} width
  * @param {(stretch: Stretch, left: number, right: number) => void} visit */
-function eachStretch(place, shown, width, visit) {
-  for (const stretch of stretches[place]) {
+function eachStretch(nodeIndex, shown, width, visit) {
+  for (const stretch of stretches[nodeIndex]) {
     if (stretch.to < shown.from || stretch.from > shown.to) continue;
     const left = Math.max(shown.xOf(stretch.from, width), GUTTER);
     visit(stretch, left, Math.max(Math.min(shown.xOf(stretch.to, width), width - RIGHT), left + 1));
@@ -120,14 +120,14 @@ function eachStretch(place, shown, width, visit) {
 
 /** Draw a node's role and term over time as a bar.
  * @param {CanvasRenderingContext2D} context @param {import("./view.js").View} shown @param {number} width
- * @param {number} place Index into `nodes` @param {number} top */
-export function drawLife(context, shown, width, place, top) {
-  const own = nodeColour(names.indexOf(nodes[place].name));
+ * @param {number} nodeIndex Index into `nodes` @param {number} top */
+export function drawTimeline(context, shown, width, nodeIndex, top) {
+  const own = nodeColour(names.indexOf(nodes[nodeIndex].name));
   context.textAlign = "left";
   context.textBaseline = "middle";
-  eachStretch(place, shown, width, ({ life, reason, role, term }, left, right) => {
-    const isLeader = role === "leader", isUp = life === "running", isPlain = !isLeader && !role.includes("candidate");
-    context.fillStyle = life === "paused" ? tinted("pause", 0.3) : !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
+  eachStretch(nodeIndex, shown, width, ({ status, reason, role, term }, left, right) => {
+    const isLeader = role === "leader", isUp = status === "running", isPlain = !isLeader && !role.includes("candidate");
+    context.fillStyle = status === "paused" ? tinted("pause", 0.3) : !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
     context.fillRect(left, top, right - left - 0.5, BAND);
     if (!isUp) {
       context.lineWidth = 1;
@@ -138,21 +138,21 @@ export function drawLife(context, shown, width, place, top) {
     }
     context.fillStyle = colour(isLeader && isUp ? "on-bar" : isPlain || !isUp ? "muted" : "ink");
     context.font = `${isLeader && isUp ? 600 : 400} 11.5px ${colour("sans")}`;
-    const said = !isUp ? [withReason(life, reason), life] : term === null ? [role || "up"]
+    const captions = !isUp ? [withReason(status, reason), status] : term === null ? [role || "up"]
       : [`${role || "up"}, term ${term}`, `term ${term}`, `${term}`];
-    fitted(context, said, left + 4, right - 3, top + BAND / 2 + 0.5);
+    fitted(context, captions, left + 4, right - 3, top + BAND / 2 + 0.5);
   });
 }
 
-/** @param {CanvasRenderingContext2D} context @param {number} width @param {number} place */
-function drawNode(context, width, place) {
-  const node = nodes[place], top = TOP + place * ROW + 3;
-  drawLife(context, view, width, place, top);
-  eachStretch(place, view, width, ({ life, role, from, to }) => {
-    if (life === "running" && role === "follower") drawSources(context, width, node, top + BAND + TICK + 1, from, to);
+/** @param {CanvasRenderingContext2D} context @param {number} width @param {number} nodeIndex */
+function drawNode(context, width, nodeIndex) {
+  const node = nodes[nodeIndex], top = TOP + nodeIndex * ROW + 3;
+  drawTimeline(context, view, width, nodeIndex, top);
+  eachStretch(nodeIndex, view, width, ({ status, role, from, to }) => {
+    if (status === "running" && role === "follower") drawSources(context, width, node, top + BAND + TICK + 1, from, to);
   });
-  for (const { from, to, told, shade } of absences[place])
-    strip(context, width, shade, [told, told.replace(/cut off from |does not hear |not heard by |links.*?: /g, "")], top + BAND + TICK + SOURCES + 1, from, to);
+  for (const { from, to, description, shade } of absences[nodeIndex])
+    strip(context, width, shade, [description, description.replace(/cut off from |does not hear |not heard by |links.*?: /g, "")], top + BAND + TICK + SOURCES + 1, from, to);
   context.fillStyle = colour("muted");
   logs.at.forEach((at, i) => {
     if (names[logs.node[i]] === node.name && view.from <= at && at <= view.to)
@@ -170,10 +170,10 @@ function drawAnomaly(context, width) {
   context.fillStyle = colour("evidence");
   const length = context.measureText(anomaly.kind).width;
   context.fillText(anomaly.kind, x + length + 6 < width - RIGHT ? x + 5 : x - length - 5, TOP / 2);
-  nodes.forEach((node, place) => {
+  nodes.forEach((node, nodeIndex) => {
     if (!anomaly.nodes.includes(node.name)) return;
     context.beginPath();
-    context.arc(x, TOP + place * ROW + 2, 4, 0, 7);
+    context.arc(x, TOP + nodeIndex * ROW + 2, 4, 0, 7);
     context.fill();
   });
 }
@@ -218,12 +218,12 @@ export function start() {
     const width = plot.clientWidth, context = begin(width, bottom + AXIS);
     view.drawTicks(context, width, TOP, bottom);
     shadeFaults(context, view, width, TOP, bottom);
-    nodes.forEach((node, place) => {
-      const top = TOP + place * ROW;
+    nodes.forEach((node, nodeIndex) => {
+      const top = TOP + nodeIndex * ROW;
       rowLabel(context, node.name, top + 3 + BAND / 2);
       context.fillStyle = colour(nodeColour(names.indexOf(node.name)));
       context.fillRect(GUTTER - 7, top + 3, 4, BAND);
-      drawNode(context, width, place);
+      drawNode(context, width, nodeIndex);
     });
     clipped(context, GUTTER, 0, plotWidth(width), bottom, () => {
       markMoment(context, view, width, TOP, bottom);
@@ -239,7 +239,7 @@ export function start() {
       const time = view.timeAt(x, plot.clientWidth), state = stateAt(node, time);
       return /** @type {Line[]} */ ([
         [`${node.name} at ${seconds(time, view.span / 1000)}`, "title"],
-        [[withReason(state.life, state.reason), state.role].filter(Boolean).join(", ") + (state.term === null ? "" : ` in term ${state.term}`), ""],
+        [[withReason(state.status, state.reason), state.role].filter(Boolean).join(", ") + (state.term === null ? "" : ` in term ${state.term}`), ""],
         ...(isKnown("logIndex") ? [[`log ends with entry ${state.last}`, ""]] : []),
         ...(state.commit === null ? [] : [[`committed up to ${state.commit}`, ""]]),
         ...(state.source ? [[`copies its log from ${state.source}`, ""]] : []),

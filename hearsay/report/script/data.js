@@ -16,11 +16,11 @@
  * @param {string} text @returns {Float64Array} */
 export function unpack(text) {
   const raw = atob(text);
-  let place = 0;
+  let position = 0;
   const next = () => {
     let value = 0, scale = 1, byte;
     do {
-      byte = raw.charCodeAt(place++);
+      byte = raw.charCodeAt(position++);
       value += (byte & 127) * scale;
       scale *= 128;
     } while (byte & 128);
@@ -99,19 +99,19 @@ export const nodes = raw.cluster.nodes.map((/** @type {any} */ node) => ({
 /** Lines of the nodes' logs, as columns sorted by time; `node` is an index into `names`. */
 export const logs = { at: unpack(raw.logs.at), node: unpack(raw.logs.node), texts: /** @type {string[]} */ (raw.logs.texts) };
 
-const told = raw.messages;
+const packedMessages = raw.messages;
 /** The messages, as columns sorted by departure. `took` is -1 if a message is not known to have arrived. */
 export const messages = {
-  departed: unpack(told.departed),
-  took: unpack(told.took),
-  source: unpack(told.source),
-  target: unpack(told.target),
-  kind: unpack(told.kind),
-  text: unpack(told.text),
-  kinds: /** @type {string[]} */ (told.kinds),
-  texts: /** @type {string[]} */ (told.texts),
+  departed: unpack(packedMessages.departed),
+  took: unpack(packedMessages.took),
+  source: unpack(packedMessages.source),
+  target: unpack(packedMessages.target),
+  kind: unpack(packedMessages.kind),
+  text: unpack(packedMessages.text),
+  kinds: /** @type {string[]} */ (packedMessages.kinds),
+  texts: /** @type {string[]} */ (packedMessages.texts),
   /** Whether the kinds are those of Raft, rather than the types that the system itself gives its messages. */
-  isRaft: /** @type {boolean} */ (told.raft),
+  isRaft: /** @type {boolean} */ (packedMessages.raft),
 };
 
 /** Return the index of the last of the sorted `times` that is at most `time`, or -1 if there is none.
@@ -128,14 +128,14 @@ export function lastBefore(times, time) {
 /** Return the value of a track (a step function) at `time`, or null before its first step.
  * @param {Track} track @param {number} time */
 export function valueAt(track, time) {
-  const place = lastBefore(track.at, time);
-  return place < 0 ? null : track.value[place];
+  const position = lastBefore(track.at, time);
+  return position < 0 ? null : track.value[position];
 }
 
 /** Return the row of the operation with this history index, or -1 if it is not drawn. @param {number} index */
 export function rowOf(index) {
-  const place = lastBefore(ops.index, index);
-  return place >= 0 && ops.index[place] === index ? place : -1;
+  const position = lastBefore(ops.index, index);
+  return position >= 0 && ops.index[position] === index ? position : -1;
 }
 
 /** Return the anomaly whose culprit (first impossible answer) is this operation, or else one whose `order`

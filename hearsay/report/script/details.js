@@ -73,8 +73,8 @@ function linearization(row) {
   if (!anomaly) return null;
   const { culprit, order } = anomaly, list = document.createElement("ol");
   list.className = "order";
-  const place = index === culprit ? order.length : order.indexOf(index);
-  const from = Math.max(0, place - AROUND), to = Math.min(order.length, place + AROUND + 1);
+  const position = index === culprit ? order.length : order.indexOf(index);
+  const from = Math.max(0, position - AROUND), to = Math.min(order.length, position + AROUND + 1);
   list.start = from + 1;
   for (const other of order.slice(from, to)) list.append(link(other, other === index ? "here" : ""));
   /** @type {Node[]} */
@@ -87,7 +87,7 @@ function linearization(row) {
     more.push(broken);
   }
   const title = index === culprit ? "The order that explains all answers before it"
-    : `Number ${grouped(place + 1)} of ${grouped(order.length)} in the order that explains them`;
+    : `Number ${grouped(position + 1)} of ${grouped(order.length)} in the order that explains them`;
   const lead = from > 0 ? [element("p", `${counted(from, "earlier operation")}, then`, "dim")] : [];
   return part(title, [...lead, list, ...more]);
 }
@@ -98,10 +98,10 @@ function cluster(moment) {
   const known = (/** @type {unknown} */ _, /** @type {number} */ i) => [true, isKnown("terms"), isKnown("commits"), isKnown("logIndex")][i];
   for (const name of ["node", ...["role", "term", "committed", "last entry"].filter(known)]) header.append(element("th", name));
   for (const node of nodes) {
-    const state = stateAt(node, moment), isUp = state.life === "running", row = body.insertRow();
+    const state = stateAt(node, moment), isUp = state.status === "running", row = body.insertRow();
     row.append(element("th", node.name));
-    const { life, reason } = state;
-    for (const text of [isUp ? state.role || "up" : life, state.term ?? "–", state.commit ?? "–", state.last].filter(known))
+    const { status, reason } = state;
+    for (const text of [isUp ? state.role || "up" : status, state.term ?? "–", state.commit ?? "–", state.last].filter(known))
       row.insertCell().textContent = String(text);
     row.className = isUp && state.role === "leader" ? "leader" : "";
     const links = [reason, state.source && `copies its log from ${state.source}`, state.links];

@@ -17,7 +17,7 @@ function fillSelect(id, options) {
 /** @type {Record<"process" | "key" | "f" | "outcome", HTMLSelectElement>} */
 let selects;
 const field = /** @type {HTMLInputElement} */ (document.getElementById("search"));
-const told = /** @type {HTMLElement} */ (document.getElementById("filtered"));
+const matchCount = /** @type {HTMLElement} */ (document.getElementById("filtered"));
 /** @type {string[] | null} */
 let lower = null;
 
@@ -40,7 +40,7 @@ export function apply() {
   const chosen = [process, key, f, outcome].some((select) => select.value !== "");
   for (const select of [process, key, f, outcome]) select.classList.toggle("active", select.value !== "");
   if (!chosen && !words.length) {
-    told.textContent = "";
+    matchCount.textContent = "";
     return keep(null);
   }
   const wanted = [process, key, f, outcome].map((select) => (select.value === "" ? -1 : Number(select.value)));
@@ -56,7 +56,7 @@ export function apply() {
     mask[row] = 1;
     matching++;
   }
-  told.textContent = `${grouped(matching)} of ${grouped(ops.count)}`;
+  matchCount.textContent = `${grouped(matching)} of ${grouped(ops.count)}`;
   return keep(mask);
 }
 
@@ -76,12 +76,12 @@ export function clear() {
 export function start() {
   const processes = [...new Set(ops.process)].sort((a, b) => a - b);
   const natural = new Intl.Collator("en", { numeric: true });
-  const keys = ops.keys.map((key, place) => /** @type {[string, string]} */ ([`${place}`, key || "(none)"]));
+  const keys = ops.keys.map((key, position) => /** @type {[string, string]} */ ([`${position}`, key || "(none)"]));
   selects = {
     process: fillSelect("by-process", processes.map((process) => [`${process}`, `${process}`])),
     key: fillSelect("by-key", keys.sort((one, other) => natural.compare(one[1], other[1]))),
-    f: fillSelect("by-f", ops.fs.map((name, place) => [`${place}`, name])),
-    outcome: fillSelect("by-outcome", OUTCOMES.map((name, place) => [`${place}`, name])),
+    f: fillSelect("by-f", ops.fs.map((name, position) => [`${position}`, name])),
+    outcome: fillSelect("by-outcome", OUTCOMES.map((name, position) => [`${position}`, name])),
   };
   field.addEventListener("input", apply);
   /** @type {HTMLElement} */ (document.getElementById("clear")).addEventListener("click", clear);

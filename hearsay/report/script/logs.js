@@ -45,12 +45,12 @@ function show() {
   const list = byId("logs"), node = byId("logs-node").value, words = byId("logs-search").value.toLowerCase();
   const anomaly = anomalies[picked.anomaly], at = picked.moment ?? (anomaly?.at >= 0 ? anomaly.at : faults[0]?.began ?? BEGIN);
   const kept = entries.filter((one) => one.node < 0 || ((!node || names[one.node] === node) && one.text.toLowerCase().includes(words)));
-  const place = lastBefore(kept.map((one) => one.at), at) + 1, from = Math.max(0, place - AROUND), to = place + AROUND;
+  const position = lastBefore(kept.map((one) => one.at), at) + 1, from = Math.max(0, position - AROUND), to = position + AROUND;
   const mark = item(at === anomaly?.at ? { at, node: -1, text: `violation: ${anomaly.kind}`, kind: "violation" }
     : { at, node: -1, text: picked.moment === null ? "click on a plot to see the lines of another moment" : "the selected moment", kind: "moment" });
   list.replaceChildren(
     ...(from ? [further(counted(from, "earlier line"), kept[from - 1].at - 1)] : []),
-    ...kept.slice(from, place).map(item), mark, ...kept.slice(place, to).map(item),
+    ...kept.slice(from, position).map(item), mark, ...kept.slice(position, to).map(item),
     ...(to < kept.length ? [further(counted(kept.length - to, "later line"), kept[to].at)] : []));
   list.scrollTop = mark.offsetTop - list.clientHeight * 0.7;
 }

@@ -2,7 +2,7 @@
 
 import { SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
-import { BAND, drawLife, rowLabel, stateAt } from "./cluster.js";
+import { BAND, drawTimeline, rowLabel, stateAt } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
 import { counted, cut, duration, instant, seconds } from "./format.js";
 import { navigable } from "./navigation.js";
@@ -184,7 +184,7 @@ function nameArrows(context, layout, found) {
       .flatMap((share) => [4, -4 - length].map((off) => ({ left: line.x1 + wide * share + off, y: line.y1 + high * share })))
       .filter(({ left, y }) => left >= GUTTER && left + length <= width - RIGHT
         && !taken.some((one) => Math.abs(one.y - y) < one.high && one.left < left + length && left < one.right))
-      .map((place) => ({ ...place, hidden: lines.filter((one) => crosses(one, place.left, length, place.y)).length }))
+      .map((position) => ({ ...position, hidden: lines.filter((one) => crosses(one, position.left, length, position.y)).length }))
       .filter(({ hidden }) => hidden <= 1).sort((one, other) => one.hidden - other.hidden)[0];
     if (!free) continue;
     const { left, y } = free;
@@ -214,11 +214,11 @@ function nameMoment(context, layout, bottom) {
     // A node may leave its term at once, too soon for its bar to show it.
     const node = nodes.find((one) => one.name === name), term = node && stateAt(node, at).term;
     if (typeof term !== "number" || anomalies[0].evidence.length) continue;
-    const said = `term ${term}`, length = context.measureText(said).width + 6;
+    const caption = `term ${term}`, length = context.measureText(caption).width + 6;
     context.fillStyle = colour("paper");
     context.fillRect(x + 2, y - BAND / 2 + 2, length, BAND - 4);
     context.fillStyle = colour("evidence");
-    context.fillText(said, x + 2 + length / 2, y - 6);
+    context.fillText(caption, x + 2 + length / 2, y - 6);
   }
 }
 
@@ -246,8 +246,8 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
   context.font = `11px ${colour("mono")}`;
   context.textBaseline = "middle";
   context.textAlign = "left";
-  bars.forEach((row, place) => {
-    const y = rowsAt + place * (BAR + 4), ended = completedAt(row);
+  bars.forEach((row, position) => {
+    const y = rowsAt + position * (BAR + 4), ended = completedAt(row);
     const left = view.xOf(ops.invoked[row], width);
     const right = Math.max(ended < 0 ? width : view.xOf(ended, width), left + 3);
     const shade = isProof(row, anomaly) ? "evidence" : SHADES[ops.outcome[row]];
@@ -258,10 +258,10 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
     context.strokeRect(left, y, right - left, BAR);
     context.fillStyle = colour("ink");
     const name = anomalies[anomaly]?.names[ops.index[row]] ?? `#${ops.index[row]}`;
-    const said = cut(`${callOf(row)} ${answerOf(row)}`, LABEL_MAX);
+    const caption = cut(`${callOf(row)} ${answerOf(row)}`, LABEL_MAX);
     const begin = Math.max(left, GUTTER), end = Math.min(right, width - RIGHT);
     // Use the longest text that fits inside the bar, to its right or to its left.
-    for (const text of [`${name} process ${ops.process[row]}: ${said}`, `${name} ${said}`, said, name]) {
+    for (const text of [`${name} process ${ops.process[row]}: ${caption}`, `${name} ${caption}`, caption, name]) {
       const length = context.measureText(text).width + 8;
       const x = end - begin > length ? begin : end + length < width - RIGHT ? end : begin - length;
       if (x < GUTTER) continue;
@@ -274,12 +274,12 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
 /** @param {HTMLElement} bar */
 function toolbar(bar) {
   for (const kind of messages.isRaft ? messages.kinds : [...messages.kinds].sort()) {
-    const place = messages.kinds.indexOf(kind);
-    if (!counts[place]) continue;
+    const position = messages.kinds.indexOf(kind);
+    if (!counts[position]) continue;
     const label = document.createElement("label"), box = document.createElement("input"), mark = document.createElement("i");
     box.type = "checkbox";
-    box.checked = shownKinds[place];
-    box.addEventListener("change", () => { shownKinds[place] = box.checked; invalidate(); });
+    box.checked = shownKinds[position];
+    box.addEventListener("change", () => { shownKinds[position] = box.checked; invalidate(); });
     always(() => { mark.style.background = colourOf(kind); });
     label.append(box, mark, kind);
     bar.append(label);
@@ -331,7 +331,7 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
       context.fillStyle = colour("muted");
       if (hasClients) context.fillRect(GUTTER, clientsAt - 0.5, plotWidth(width), 1);
       for (const name of services) context.fillRect(GUTTER, (yOf(layout, names.indexOf(name)) ?? 0) - 0.5, plotWidth(width), 1);
-      nodes.forEach((node, place) => drawLife(context, view, width, place, (yOf(layout, names.indexOf(node.name)) ?? 0) - BAND / 2));
+      nodes.forEach((node, position) => drawTimeline(context, view, width, position, (yOf(layout, names.indexOf(node.name)) ?? 0) - BAND / 2));
       markMoment(context, view, width, TOP + bands.height, bottom, layout.anomaly);
       drawArrows(context, layout, found);
       drawOps(context, layout);

@@ -23,8 +23,8 @@ export function tinted(name, alpha) {
 }
 
 const NODE_COLOURS = ["node-0", "node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7", "node-8"];
-/** @param {number} place */
-export const nodeColour = (place) => NODE_COLOURS[place % NODE_COLOURS.length];
+/** @param {number} nodeIndex */
+export const nodeColour = (nodeIndex) => NODE_COLOURS[nodeIndex % NODE_COLOURS.length];
 
 /** @typedef {{element: HTMLElement, paint: () => void, dirty: boolean, seen: boolean}} Painter */
 /** @type {Painter[]} */

@@ -41,8 +41,8 @@ function draw(context, width) {
   context.fillStyle = tinted("paper", 0.7);
   context.fillRect(GUTTER, 0, left - GUTTER, HEIGHT);
   context.fillRect(right, 0, width, HEIGHT);
-  anomalies.forEach(({ at }, place) => {
-    if (at < 0 || place === picked.anomaly) return;
+  anomalies.forEach(({ at }, position) => {
+    if (at < 0 || position === picked.anomaly) return;
     context.fillStyle = colour("muted");
     context.fillRect(whole.xOf(at, width) - 0.5, 0, 1, 12);
   });

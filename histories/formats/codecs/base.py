@@ -99,7 +99,9 @@ class ObjectCodec:
             return
         key, output = self.split_answer(key, completion)
         may_fill = (
-            self.completion_fills_args and not completion.returned and invocation.f not in DELETES
+            self.completion_fills_args
+            and not completion.is_return_value
+            and invocation.f not in DELETES
         )
         if may_fill and not is_status(output) and fills_in(output, argument):
             argument = output
@@ -185,7 +187,7 @@ def unused_argument(argument: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
 
 def _is_blank(value: Data, entry: HistoryEntry) -> bool:
     """Return whether a value is nil, or the zero value that Go writes in its place."""
-    return not value if entry.returned else value is None
+    return not value if entry.is_return_value else value is None
 
 
 def unused_fields(value: Data, *known: str) -> Iterator[LeftOut]:

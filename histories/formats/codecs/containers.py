@@ -76,7 +76,7 @@ class SetCodec(ObjectCodec):
                 return *decoded_ok(call, UNREPORTED), *unused_answer(argument, output, entry)
             case Contains(), _:
                 raise CodecError("a :contains must return true or false", entry)
-            case Add(element=element), False if entry.returned:
+            case Add(element=element), False if entry.is_return_value:
                 return decoded_ok(Contains(call.key, element), True)  # It was there already.
             case _:
                 return super(SetCodec, self).decode_answer(call, argument, output, entry)

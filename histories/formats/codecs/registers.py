@@ -201,7 +201,7 @@ class RegisterCodec(ObjectCodec):
             yield DecodedOp(Read(call.key), Ok(None))
             return
         yield DecodedOp(call, Ok())
-        if output is True and entry.returned:
+        if output is True and entry.is_return_value:
             yield DELETE_FOUND_KEY
             if self.absent is None:  # A text may be there, and yet be empty.
                 yield DecodedOp(CompareAndSet(call.key, None, None), Ok(UNREPORTED))

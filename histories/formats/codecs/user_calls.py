@@ -85,7 +85,7 @@ class UserCallCodec:
             for f in {entry.f for entry in entries}
             if _normalize(f) in by_name or (stock is None and self.is_for_display)
         }
-        fields = {name for entry in entries if entry.f in kinds for name in entry.unused}
+        fields = {name for entry in entries if entry.f in kinds for name in entry.unknown_fields}
         adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
         answering = adapted._find_answering_functions(entries)  # noqa: SLF001  It is a copy of self.
         return replace(adapted, _functions_with_answers=frozenset(answering))
@@ -112,7 +112,10 @@ class UserCallCodec:
             known = ", ".join(sorted(map(function_name, self.classes))) or "none"
             problem = f"{invocation.f!r} is not a call of this test; its code names {known}"
             raise CodecError(problem, invocation, "f")
-        unused = {*invocation.unused, *(completion.unused if completion else ())} & self._fields
+        unused = {
+            *invocation.unknown_fields,
+            *(completion.unknown_fields if completion else ()),
+        } & self._fields
         yield from map(unknown_field, sorted(unused - used))
 
     def _find_answering_functions(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
@@ -153,7 +156,7 @@ class UserCallCodec:
         if kind is None:
             fields |= {
                 name: record[name]
-                for name in invocation.unused
+                for name in invocation.unknown_fields
                 if name in record.keys() - {_RESULT}
             }
             if value is None:

@@ -33,7 +33,11 @@ class WriteAttempt(NamedTuple):
     @property
     def is_filled_in(self) -> bool:
         """Return whether the completion only supplies what the invocation left nil."""
-        return self.ok is not None and not self.ok.returned and fills_in(self.answer, self.value)
+        return (
+            self.ok is not None
+            and not self.ok.is_return_value
+            and fills_in(self.answer, self.value)
+        )
 
 
 class ObservedValue(NamedTuple):

@@ -122,7 +122,7 @@ class Node:
         self._transfer = LeadershipTransfer(state, self._gossip, self._reads.lease)
         if state.snapshot is not None:
             self._machine.restore(state.snapshot.image)
-        self._applying_index = state.applied
+        self._applying_index = state.applied_index
         self._last_snapshot_check: tuple[LogIndex, Position | None] = (LogIndex(0), None)
         self._last_reported: tuple[Term, Position] | None = None
         """The (term, last log position) that we most recently reported to other nodes."""
@@ -136,7 +136,7 @@ class Node:
             leader=state.leader,
             last=state.log.last,
             commit=state.commit_point,
-            applied=state.applied,
+            applied=state.applied_index,
             source=self._puller.source,
             records=self._gossip.member_records(),
             suspected=self._gossip.failure_detector.suspected,
@@ -226,7 +226,9 @@ class Node:
         ``is_stopping`` is true if the node is shutting down and only finishing its pending work.
         """
         state = self._state
-        assert entry.index == state.applied + 1 <= state.commit, f"applied out of order: {entry}"
+        assert entry.index == state.applied_index + 1 <= state.commit_index, (
+            f"applied out of order: {entry}"
+        )
         answer = self._machine.apply(
             state.rules.entry_to_apply(entry, state.now, is_stopping=is_stopping)
         )
@@ -263,7 +265,10 @@ class Node:
         ):
             persist = state.take_persist()
         if not (
-            outbox.state_events or outbox.sends or persist or state.commit > self._applying_index
+            outbox.state_events
+            or outbox.sends
+            or persist
+            or state.commit_index > self._applying_index
         ):
             return Ready(wake_at)
         state_events = tuple(outbox.state_events)
@@ -274,11 +279,11 @@ class Node:
         outbox.send_events = []
         messages = self._build_messages(sends, send_events) if sends else ()
         committed: tuple[Entry, ...] = ()
-        if state.commit > self._applying_index:
+        if state.commit_index > self._applying_index:
             committed = state.log.entries_after(
-                self._applying_index, state.commit - self._applying_index
+                self._applying_index, state.commit_index - self._applying_index
             )
-            self._applying_index = state.commit
+            self._applying_index = state.commit_index
         persisted = None if persist is None else state.persisted_event()
         return Ready(
             wake_at, state_events, persist, persisted, tuple(send_events), messages, committed
@@ -291,8 +296,8 @@ class Node:
         """
         state = self._state
         applied, last = self._last_snapshot_check
-        if state.applied != applied or state.log.last is not last:
-            self._last_snapshot_check = (state.applied, state.log.last)
+        if state.applied_index != applied or state.log.last is not last:
+            self._last_snapshot_check = (state.applied_index, state.log.last)
             if self._snapshot_is_due():
                 state.take_snapshot(self._machine.image())
         if state.recovering:
@@ -312,7 +317,7 @@ class Node:
         """Return whether enough entries were applied for a new snapshot (Ongaro 2014, 5.1.2)."""
         state, config = self._state, self._state.config
         since = LogIndex(0) if state.snapshot is None else state.snapshot.position.index
-        until = state.rules.compaction_point(state.applied, state.log.last.index)
+        until = state.rules.compaction_point(state.applied_index, state.log.last.index)
         return until > since and (
             until - since >= config.snapshot_entries_max
             or state.log.bytes_between(since, until) >= config.snapshot_bytes_max
@@ -400,7 +405,7 @@ class Node:
             self._elections.on_gossip_record(new)
             last = state.log.last
             commit_index = min(new.commit.index, last.index)
-            if commit_index > state.known_commit and rules.advances_commit_from_gossip(
+            if commit_index > state.known_commit_index and rules.advances_commit_from_gossip(
                 last, new.commit
             ):
                 state.learn_commit(commit_index, "gossip")

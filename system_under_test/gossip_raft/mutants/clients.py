@@ -99,7 +99,7 @@ class TakesEverything(Rules):
         return True
 
 
-class SaysNotExecuted(Rules):
+class ReportsNotExecuted(Rules):
     """A deposed leader tells clients that their requests were not executed.
 
     Mechanism: an outcome that nobody knows is reported as a definite failure.
@@ -113,7 +113,7 @@ class SaysNotExecuted(Rules):
         return Unavailable("leadership ended, not executed")
 
 
-class SaysExecuted(Rules):
+class ReportsExecuted(Rules):
     """A deposed leader tells clients that their requests were executed.
 
     Mechanism: when leadership ends, every waiting client gets a success answer.
@@ -292,7 +292,7 @@ MUTANTS = (
             Need.DELAY,
         ),
         revealed_by=("linearizability",),
-        rules=SaysNotExecuted,
+        rules=ReportsNotExecuted,
     ),
     Mutant(
         name="says-executed",
@@ -304,7 +304,7 @@ MUTANTS = (
             "acknowledged entries are kept",
             "linearizability",
         ),
-        rules=SaysExecuted,
+        rules=ReportsExecuted,
     ),
     Mutant(
         name="answers-by-index",

@@ -52,7 +52,7 @@ class ComparesLogsByIndex(Rules):
         return candidate_last.index >= own_last.index
 
 
-class ObeysLowerTerms(Rules):
+class AcceptsLowerTerms(Rules):
     """The node follows anyone who claims to lead, even in a term that is over.
 
     Mechanism: the term of every claim is adopted, even if it is lower than the node's own.
@@ -343,7 +343,7 @@ MUTANTS = (
         breaks=("terms never go back", "election safety"),
         needs=(Need.ELECTION, Need.PARTITION),
         revealed_by=("terms never go back",),
-        rules=ObeysLowerTerms,
+        rules=AcceptsLowerTerms,
     ),
     Mutant(
         name="votes-twice",

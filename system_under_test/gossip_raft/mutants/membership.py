@@ -68,7 +68,7 @@ class StartsWithOldMembership(Rules):
         return committed
 
 
-class HandsOverTooEarly(Rules):
+class TransfersTooEarly(Rules):
     """The leader asks its successor to campaign before the successor has caught up.
 
     Mechanism: a transfer of leadership must wait until the successor's log is complete (Ongaro
@@ -147,7 +147,7 @@ MUTANTS = (
             Need.FAULT_FREE_PERIOD,
         ),
         revealed_by=("claim",),
-        rules=HandsOverTooEarly,
+        rules=TransfersTooEarly,
     ),
     Mutant(
         name="two-changes-at-once",

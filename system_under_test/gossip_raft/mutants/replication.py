@@ -146,7 +146,7 @@ class FirstIndexIsNone(Rules):
         return bool(number) and super().log_matches(puller_last, found, matched=matched)
 
 
-class WrapsEmptyAnew(Rules):
+class RewrapsEmpty(Rules):
     """The follower gives a pulled entry a new session if the client wrote an empty JSON object.
 
     Mechanism: a client's object is wrapped in an entry with a session (client and sequence number).
@@ -383,7 +383,7 @@ MUTANTS = (
             "log matching",
             "entries come from leaders",
         ),
-        rules=WrapsEmptyAnew,
+        rules=RewrapsEmpty,
     ),
     Mutant(
         name="unlimited-batch",

@@ -15,7 +15,7 @@ def unix_time_s() -> int:
     return int(time.time())
 
 
-def monotonic_now() -> Nanos:
+def true_monotonic_now() -> Nanos:
     """Return this machine's monotonic time, unaffected by faults of a node's clock."""
     return Nanos(true_monotonic_ns())
 

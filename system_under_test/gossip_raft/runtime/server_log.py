@@ -10,7 +10,7 @@ import msgspec
 
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, Stopped
 from hearsay.system_under_test.gossip_raft.ports import Recorder
-from hearsay.system_under_test.gossip_raft.runtime.clock import monotonic_now
+from hearsay.system_under_test.gossip_raft.runtime.clock import true_monotonic_now
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 
 
@@ -24,7 +24,7 @@ class JsonFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         line: dict[str, object] = {
             "time": record.created,
-            "at": monotonic_now(),
+            "at": true_monotonic_now(),
             "level": record.levelname.lower(),
             "logger": record.name,
             "message": record.getMessage(),

@@ -26,7 +26,7 @@ class TraceRecorder:
 
     def __init__(
         self,
-        file: Path,
+        path: Path,
         now_ns: Callable[[], int],
         on_error: Callable[[StorageError], None],
         free_space: Callable[[], bool] = lambda: False,
@@ -39,14 +39,14 @@ class TraceRecorder:
             StorageError: The file cannot be opened.
         """
         self._free_space = free_space
-        self._path = file
+        self._path = path
         self._on_error = on_error
         self._now_ns = now_ns
         try:
-            self._fd = os.open(file, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
+            self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
             _truncate_partial_line(self._fd)
         except OSError as error:
-            raise StorageError(f"{file}: {error.strerror}") from error
+            raise StorageError(f"{path}: {error.strerror}") from error
 
     def record(self, events: tuple[NodeEvent, ...]) -> None:
         """Append ``events`` to the trace, all with the same time stamp.

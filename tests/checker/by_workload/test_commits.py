@@ -25,9 +25,9 @@ def check(narrative: str) -> Verdict:
     A commit that ends in "?" is never answered, and one that ends in "!" is refused.
     """
     lines, time = [], 10
-    for process, words in enumerate(narrative.split(", "), start=10):
+    for process, text in enumerate(narrative.split(", "), start=10):
         time += 2
-        match words.split():
+        match text.split():
             case ["end"]:
                 time = FINAL
                 continue
@@ -39,14 +39,14 @@ def check(narrative: str) -> Verdict:
                 outcome = "failed" if refused else "ok"
                 what = f"txn {{ commit {log} {offset} }}: {outcome} [{time}, {time + 1}]"
             case _:
-                raise AssertionError(words)
+                raise AssertionError(text)
         lines.append(f"{process} at {node}: {what}")
     history = parse_history(POLLED + "\n".join(lines))
     return KafkaChecker().check(replace(history, last_reads_from=Nanos(FINAL)), Budget())
 
 
 @pytest.mark.parametrize(
-    ("story", "kind", "evidence"),
+    ("steps", "kind", "evidence"),
     [
         ("a list x 999999", "uncommitted-offset", (2,)),
         ("a commit x 5, a commit x 6, a list x 8", "uncommitted-offset", (3, 4)),
@@ -63,14 +63,14 @@ def check(narrative: str) -> Verdict:
     ],
 )
 def test_wrong_offset_is_named_with_its_evidence(
-    story: str, kind: str, evidence: tuple[int, ...]
+    steps: str, kind: str, evidence: tuple[int, ...]
 ) -> None:
-    verdict = check(story)
+    verdict = check(steps)
     assert isinstance(verdict, Invalid)
     assert [(each.kind, each.evidence) for each in verdict.anomalies] == [(kind, evidence)]
 
 
-LAWFUL = {
+LEGAL = {
     "none yet": "a list x nil, a list x 1, a list x 0, a list x -1, a commit x 1",
     "the offset after it": "a commit x 5, a list x 6",
     "overwritten": "a commit x 5, a list x 5, a commit x 3, a list x 3",
@@ -86,9 +86,9 @@ LAWFUL = {
 }
 
 
-@pytest.mark.parametrize("design", LAWFUL)
-def test_lawful_offset_is_valid(design: str) -> None:
-    assert isinstance(check(LAWFUL[design]), Valid)
+@pytest.mark.parametrize("design", LEGAL)
+def test_legal_offset_is_valid(design: str) -> None:
+    assert isinstance(check(LEGAL[design]), Valid)
 
 
 def test_commits_that_are_all_refused_prove_nothing() -> None:

@@ -8,18 +8,18 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.notation_parser import parse_history
 
 
-def judged(text: str) -> Verdict:
+def checked(text: str) -> Verdict:
     return EchoChecker().check(parse_history(text), Budget())
 
 
 def test_an_echo_is_what_was_sent() -> None:
     right = '0: txn { write e "a"; read e } -> "a" [0, 1]\n'
-    assert isinstance(judged(right), Valid)
+    assert isinstance(checked(right), Valid)
     for wrong in ('"b"', "nil", '["a"]'):
-        verdict = judged(right + f'0: txn {{ write e "a"; read e }} -> {wrong} [2, 3]')
+        verdict = checked(right + f'0: txn {{ write e "a"; read e }} -> {wrong} [2, 3]')
         assert isinstance(verdict, Invalid)
         assert verdict.anomalies[0].evidence == (1,)
 
 
 def test_no_echo_at_all_proves_nothing() -> None:
-    assert isinstance(judged("0: txn { write e 1; read e }: unknown (lost) [0, ?]"), Inconclusive)
+    assert isinstance(checked("0: txn { write e 1; read e }: unknown (lost) [0, ?]"), Inconclusive)

@@ -84,13 +84,13 @@ WRITE_CYCLE = """
     2: txn { poll x; poll y } -> [0, 1, 1, 2] | [0, 2, 1, 1]   [4, 5]"""
 
 
-def judged(text: str, *, atomic: bool = False) -> Verdict:
+def checked(text: str, *, atomic: bool = False) -> Verdict:
     return KafkaChecker(atomic=atomic).check(parse_history(text), Budget())
 
 
 @pytest.mark.parametrize("kind", WRONG)
 def test_each_anomaly_is_found_and_named(kind: str) -> None:
-    verdict = judged(WRONG[kind])
+    verdict = checked(WRONG[kind])
     assert isinstance(verdict, Invalid)
     found = next(anomaly for anomaly in verdict.anomalies if anomaly.kind == kind)
     assert found.evidence
@@ -99,12 +99,12 @@ def test_each_anomaly_is_found_and_named(kind: str) -> None:
 
 @pytest.mark.parametrize("what", RIGHT)
 def test_permitted_log_behaviour_is_no_anomaly(what: str) -> None:
-    assert isinstance(judged(RIGHT[what]), Valid)
+    assert isinstance(checked(RIGHT[what]), Valid)
 
 
 def test_write_cycles_are_wrong_only_where_transactions_are_atomic() -> None:
-    assert isinstance(judged(WRITE_CYCLE), Valid)
-    verdict = judged(WRITE_CYCLE, atomic=True)
+    assert isinstance(checked(WRITE_CYCLE), Valid)
+    verdict = checked(WRITE_CYCLE, atomic=True)
     assert isinstance(verdict, Invalid)
     assert [anomaly.kind for anomaly in verdict.anomalies] == ["G0"]
     assert [(step.earlier, step.later) for step in verdict.anomalies[0].cycle] == [(0, 1), (1, 0)]
@@ -112,8 +112,8 @@ def test_write_cycles_are_wrong_only_where_transactions_are_atomic() -> None:
 
 
 def test_a_log_that_nobody_polls_is_not_valid() -> None:
-    assert isinstance(judged(SENT), Inconclusive)
-    assert isinstance(judged(SENT + "\n1: txn { poll x } -> [] [1, 3]"), Inconclusive)
+    assert isinstance(checked(SENT), Inconclusive)
+    assert isinstance(checked(SENT + "\n1: txn { poll x } -> [] [1, 3]"), Inconclusive)
 
 
 @pytest.mark.parametrize("seed", range(60))

@@ -104,7 +104,7 @@ UNDECIDED = [
 ]
 
 
-def judged(checker: Checker, text: str, budget: Budget | None = None) -> Verdict:
+def checked(checker: Checker, text: str, budget: Budget | None = None) -> Verdict:
     lines = []
     for number, line in enumerate(text.replace("x: ", "0: ").splitlines()):
         if line.startswith("{open "):
@@ -120,27 +120,27 @@ def judged(checker: Checker, text: str, budget: Budget | None = None) -> Verdict
 
 @pytest.mark.parametrize(("workload", "kind", "text"), BAD)
 def test_history_that_a_peer_forbids_is_invalid(workload: str, kind: str, text: str) -> None:
-    verdict = judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
+    verdict = checked(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Invalid), verdict
     assert {anomaly.kind for anomaly in verdict.anomalies} == {kind}
 
 
 @pytest.mark.parametrize(("workload", "text"), GOOD)
 def test_history_that_a_peer_allows_is_valid(workload: str, text: str) -> None:
-    verdict = judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
+    verdict = checked(check_spec_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Valid), verdict
 
 
 @pytest.mark.parametrize(("workload", "text"), UNDECIDED)
 def test_undecidable_history_is_unknown(workload: str, text: str) -> None:
     assert isinstance(
-        judged(check_spec_of(CheckOptions(workload=workload)).checkers[0], text), Inconclusive
+        checked(check_spec_of(CheckOptions(workload=workload)).checkers[0], text), Inconclusive
     )
 
 
 def test_omission_is_reported_with_its_reason() -> None:
     text = "0: txn { read a; read b } -> 5 | 5\n0: read a -> 5\n0: txn { read a; write b 1 } -> 5"
-    verdict = judged(BankChecker(total=10), text)
+    verdict = checked(BankChecker(total=10), text)
     assert isinstance(verdict, Valid)
     assert verdict.observed.left_out == (
         ("read-write transactions", 1),
@@ -156,7 +156,7 @@ def test_too_many_possible_sums_leave_a_counter_undecided() -> None:
     rng = random.Random(1)
     text = "\n".join(f"{{open {rng.randrange(10**9, 10**12)}}}" for _ in range(30))
     text += f"\n0: read c -> {10**12}"
-    verdict = judged(CounterChecker(), text, Budget(states_max=100))
+    verdict = checked(CounterChecker(), text, Budget(states_max=100))
     assert isinstance(verdict, Inconclusive)
     assert "too many possible sums" in verdict.detail
 
@@ -171,5 +171,5 @@ def test_a_sum_is_possible_exactly_if_some_choice_of_changes_gives_it(seed: int)
         sums |= {each + by for each in sums}
     text = "0: increment c 3\n" + "".join(f"{{open {by}}}\n" for by in changes)
     for value in {*sums, *(scale * number for number in range(-20, 20))}:
-        verdict = judged(CounterChecker(), f"{text}0: read c -> {value + 3}")
+        verdict = checked(CounterChecker(), f"{text}0: read c -> {value + 3}")
         assert isinstance(verdict, Valid if value in sums else Invalid), (changes, value)

@@ -133,14 +133,14 @@ RIGHT = {
 }
 
 
-def judged(text: str) -> Verdict:
+def checked(text: str) -> Verdict:
     return WatchChecker().check(parse_history(text), Budget())
 
 
 @pytest.mark.parametrize("guarantee", WRONG)
 def test_a_broken_guarantee_is_found_and_explained(guarantee: str) -> None:
     history, kind, message = WRONG[guarantee]
-    verdict = judged(history)
+    verdict = checked(history)
     assert isinstance(verdict, Invalid)
     assert [(found.kind, found.explanation) for found in verdict.anomalies] == [(kind, message)]
     assert rule_broken_by(kind)
@@ -148,9 +148,9 @@ def test_a_broken_guarantee_is_found_and_explained(guarantee: str) -> None:
 
 @pytest.mark.parametrize("what", RIGHT)
 def test_permitted_watch_behaviour_is_no_anomaly(what: str) -> None:
-    assert isinstance(judged(RIGHT[what]), Valid)
+    assert isinstance(checked(RIGHT[what]), Valid)
 
 
 def test_events_that_nobody_watches_are_not_valid() -> None:
-    assert isinstance(judged(WRITTEN), Inconclusive)
-    assert isinstance(judged(WRITTEN + "\n1: txn { poll x 0 } -> [] [6, 7]"), Inconclusive)
+    assert isinstance(checked(WRITTEN), Inconclusive)
+    assert isinstance(checked(WRITTEN + "\n1: txn { poll x 0 } -> [] [6, 7]"), Inconclusive)

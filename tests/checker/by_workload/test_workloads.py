@@ -199,19 +199,19 @@ STRICT: Mapping[str, Checker] = {
 """Checkers that are stricter than Jepsen's."""
 
 
-def judged(workload: str, text: str) -> Verdict:
+def checked(workload: str, text: str) -> Verdict:
     checker = STRICT.get(workload) or check_spec_of(CheckOptions(workload=workload)).checkers[0]
     return checker.check(parse_history(text), Budget())
 
 
 @pytest.mark.parametrize("workload", GOOD)
 def test_a_right_history_is_valid(workload: str) -> None:
-    assert isinstance(judged(workload, GOOD[workload]), Valid)
+    assert isinstance(checked(workload, GOOD[workload]), Valid)
 
 
 @pytest.mark.parametrize(("workload", "kind", "line"), BAD)
 def test_one_wrong_line_makes_it_invalid(workload: str, kind: str, line: str) -> None:
-    verdict = judged(workload, f"{GOOD[workload]}\n{line}")
+    verdict = checked(workload, f"{GOOD[workload]}\n{line}")
     assert isinstance(verdict, Invalid)
     assert {anomaly.kind for anomaly in verdict.anomalies} == {kind}
     assert all(anomaly.evidence for anomaly in verdict.anomalies)
@@ -219,16 +219,16 @@ def test_one_wrong_line_makes_it_invalid(workload: str, kind: str, line: str) ->
 
 @pytest.mark.parametrize("workload", GOOD)
 def test_an_empty_history_proves_nothing(workload: str) -> None:
-    assert isinstance(judged(workload, ""), Inconclusive)
+    assert isinstance(checked(workload, ""), Inconclusive)
 
 
 def test_a_set_that_was_never_read_is_unknown() -> None:
-    assert isinstance(judged("set", "0: add s 1 [0, 1]"), Inconclusive)
+    assert isinstance(checked("set", "0: add s 1 [0, 1]"), Inconclusive)
 
 
 def test_a_log_that_was_not_read_to_its_end_is_unknown() -> None:
     text = GOOD["log"] + "\n4: txn log { append log 8 } [14, 15]\n4: read log -> [4, 4] [16, 17]"
-    assert isinstance(judged("log", text), Inconclusive)
+    assert isinstance(checked("log", text), Inconclusive)
 
 
 def test_entries_of_a_log_that_hold_nothing_are_counted() -> None:
@@ -239,23 +239,23 @@ def test_entries_of_a_log_that_hold_nothing_are_counted() -> None:
         3: txn log { append log nil }: failed (no)                [0, 5]
         """
     for read in ("[0, nil, 1, nil, 2]", "[0, 1, nil, 2, nil, nil]"):
-        assert isinstance(judged("log", f"{sent}4: read log -> {read} [6, 7]"), Valid), read
+        assert isinstance(checked("log", f"{sent}4: read log -> {read} [6, 7]"), Valid), read
     for read, kind in (
         ("[0, 1, nil, 2, nil, nil, nil]", "unexpected-entry"),
         ("[0, nil, 1, 2]", "torn-batch"),
     ):
-        verdict = judged("log", f"{sent}4: read log -> {read} [6, 7]")
+        verdict = checked("log", f"{sent}4: read log -> {read} [6, 7]")
         assert isinstance(verdict, Invalid), read
         assert {anomaly.kind for anomaly in verdict.anomalies} == {kind}
 
 
-def test_a_register_that_is_written_the_same_twice_tells_nothing_of_causality() -> None:
-    assert isinstance(judged("causal", GOOD["causal"] + "\n7: write x 1 [14, 15]"), Inconclusive)
+def test_a_register_that_is_written_the_same_twice_shows_nothing_of_causality() -> None:
+    assert isinstance(checked("causal", GOOD["causal"] + "\n7: write x 1 [14, 15]"), Inconclusive)
 
 
 def test_a_queue_element_may_be_with_a_dequeue_that_was_never_answered() -> None:
     text = GOOD["total-queue"] + "\n0: enqueue q 3 [8, 9]\n3: dequeue q: unknown (lost) [8, ?]"
-    assert isinstance(judged("total-queue", text), Valid)
+    assert isinstance(checked("total-queue", text), Valid)
 
 
 def test_stale_reads_are_right_where_nobody_promised_otherwise() -> None:
@@ -305,7 +305,7 @@ def test_the_last_read_at_each_node_of_a_run_is_final(later: str, expected: type
 
 def test_beside_a_lost_element_stale_ones_are_only_counted() -> None:
     text = GOOD["set-full"] + "\n0: read s -> [] [11, 12]\n0: read s -> [2] [13, 14]"
-    verdict = judged("set-full", text)
+    verdict = checked("set-full", text)
     assert isinstance(verdict, Invalid)
     assert [anomaly.kind for anomaly in verdict.anomalies] == ["lost-element"]
     assert "1 stale element" in verdict.note
@@ -313,7 +313,7 @@ def test_beside_a_lost_element_stale_ones_are_only_counted() -> None:
 
 def test_the_first_read_without_a_lost_element_shows_when_it_was_lost() -> None:
     text = GOOD["set-full"] + "".join(f"\n0: read s -> [2] [{at}, {at + 1}]" for at in (11, 13, 15))
-    verdict = judged("set-full", text)
+    verdict = checked("set-full", text)
     assert isinstance(verdict, Invalid)
     (lost,) = verdict.anomalies
     assert lost.evidence == (0, 2, 5)  # Element 1 was added, then seen, then missing.
@@ -343,7 +343,7 @@ def test_a_run_that_drains_no_queue_cannot_vouch_for_what_is_inside(
 
 
 def test_the_wrong_snapshot_of_a_bank_is_shown_beside_the_last_right_one() -> None:
-    verdict = judged("bank", GOOD["bank"] + "\n1: txn { read a; read b } -> 7 | 2 [10, 11]")
+    verdict = checked("bank", GOOD["bank"] + "\n1: txn { read a; read b } -> 7 | 2 [10, 11]")
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
         "process 1 at event 11 saw balances that sum to 9, not 10"
@@ -355,7 +355,7 @@ def test_the_wrong_snapshot_of_a_bank_is_shown_beside_the_last_right_one() -> No
     )
 
 
-def test_a_bank_may_be_told_its_total() -> None:
+def test_a_bank_may_be_given_its_total() -> None:
     history = parse_history(GOOD["bank"])
     assert isinstance(BankChecker(total=10).check(history, Budget()), Valid)
     assert isinstance(BankChecker(total=11).check(history, Budget()), Invalid)

@@ -20,8 +20,8 @@ from tests.checker.oracle import is_linearizable, is_linearization
 from tests.checker.random_histories import (
     Shape,
     correct_history,
+    corrupted_history,
     nonsense_history,
-    spoiled_history,
 )
 from tests.ops import print_history
 
@@ -36,7 +36,7 @@ SHAPES = (
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=range(len(SHAPES)))
-@pytest.mark.parametrize("make", [spoiled_history, nonsense_history, correct_history])
+@pytest.mark.parametrize("make", [corrupted_history, nonsense_history, correct_history])
 def test_the_verdict_is_that_of_the_definition(
     make: Callable[[random.Random, Shape], History], shape: Shape, histories: int
 ) -> None:

@@ -310,9 +310,9 @@ def test_hard_keys_in_threads_get_the_same_verdict() -> None:
     stale = "300: read b -> 1 [3002, 3003]\n300: read b -> 2 [3004, 3005]"
     history = parse_history("\n".join([*texts, stale]))
 
-    def in_threads(judge: Callable[[str], KeyVerdict], keys: Iterable[str]) -> Iterable[KeyVerdict]:
+    def in_threads(check: Callable[[str], KeyVerdict], keys: Iterable[str]) -> Iterable[KeyVerdict]:
         with ThreadPoolExecutor(3) as pool:
-            return list(pool.map(judge, keys))
+            return list(pool.map(check, keys))
 
     verdict = check(history, CasRegister())
     assert isinstance(verdict, Invalid)

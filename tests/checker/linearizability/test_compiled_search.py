@@ -207,7 +207,7 @@ def test_a_large_bad_history_is_explained_by_a_small_part(name: str) -> None:
     assert isinstance(check(history.only(evidence), model), Invalid)
 
 
-def test_no_stretch_of_a_good_history_is_refuted_by_itself(histories: int) -> None:
+def test_no_excerpt_of_a_good_history_is_refuted_by_itself(histories: int) -> None:
     # The stretch may begin with any value, and calls open at its start may have taken effect.
     rng = random.Random(77)
     vocabulary = VOCABULARIES["cas-register"]
@@ -222,7 +222,7 @@ def test_no_stretch_of_a_good_history_is_refuted_by_itself(histories: int) -> No
             assert isinstance(decide_from_any_value(part, Budget()), Linearizable)
 
 
-def test_a_bad_stretch_is_bad_far_into_a_wide_history() -> None:
+def test_a_bad_excerpt_is_bad_far_into_a_wide_history() -> None:
     # The stretch is refuted by itself, without keeping all configurations on the way there.
     shape = Shape(ops=3000, processes=14, values=3, unknown=0.0, failed=0.0)
     history = correct_history(random.Random(3), shape)
@@ -254,7 +254,7 @@ def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_narrow")
-def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: int) -> None:
+def test_an_excerpt_shows_the_same_first_answer_as_everything_before(histories: int) -> None:
     # The narrow search gets stuck at an answer with only a few of the possible configurations.
     # The stretch before that answer then proves that no other configuration explains it.
     rng = random.Random(78)
@@ -273,7 +273,7 @@ def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: i
 
 
 @pytest.mark.usefixtures("_narrow")
-def test_evidence_from_a_stretch_is_bad_by_itself_and_small(histories: int) -> None:
+def test_evidence_from_an_excerpt_is_bad_by_itself_and_small(histories: int) -> None:
     rng = random.Random(79)
     shown = 0
     # Try at least 40 histories, because few contain a stretch that proves a violation.

@@ -30,8 +30,8 @@ from tests.checker.random_histories import Shape
 from tests.checker.random_objects import (
     SUBJECTS,
     correct_history,
+    corrupted_history,
     shuffled_history,
-    spoiled_history,
 )
 from tests.ops import print_history
 
@@ -55,7 +55,7 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
     histories_max = 10 * histories
     subject = SUBJECTS[name]
     counts: Counter[str] = Counter()
-    makers = (correct_history, spoiled_history, shuffled_history)
+    makers = (correct_history, corrupted_history, shuffled_history)
     for begin in range(0, histories_max, BATCH):
         rng = random.Random(f"{name} {begin}")
         batch = [
@@ -136,7 +136,7 @@ def _require_right(
 
 
 @pytest.mark.parametrize("name", sorted(MODELS))
-def test_few_values_and_strange_owners_are_judged_as_by_the_models(
+def test_few_values_and_strange_owners_are_checked_as_by_the_models(
     name: str, histories: int
 ) -> None:
     rng = random.Random(name)
@@ -164,10 +164,10 @@ def test_values_of_other_types_are_other_elements(name: str) -> None:
     assert isinstance(dispatch(early.columns(), name), PatternCounterexample)
 
 
-def test_one_key_is_judged_like_many() -> None:
+def test_one_key_is_checked_like_many() -> None:
     rng = random.Random("one")
     for number in range(40):
-        history = spoiled_history(rng, SHAPES[number % 4], SUBJECTS["register"])
+        history = corrupted_history(rng, SHAPES[number % 4], SUBJECTS["register"])
         one = dispatch(history.columns(), "register")
         (many,) = _answers([history], "register")
         assert type(one) is type(many)

@@ -30,20 +30,20 @@ from tests.checker.oracle import is_linearizable, precedes
 from tests.checker.random_histories import (
     Shape,
     correct_history,
+    corrupted_history,
     nonsense_history,
-    spoiled_history,
 )
 from tests.ops import print_history
 
 MODEL = CasRegister()
 
 
-def judge(history: History, condition: Condition, staleness_max_ns: int = 0) -> Verdict:
+def run_check(history: History, condition: Condition, staleness_max_ns: int = 0) -> Verdict:
     return WeakerChecker(MODEL, condition, staleness_max_ns).check(history, Budget())
 
 
 def holds(history: History, condition: Condition) -> bool:
-    return verdicts.holds(judge(history, condition))
+    return verdicts.holds(run_check(history, condition))
 
 
 def is_sequential(ops: Sequence[Op], model: Model[Any]) -> bool:
@@ -79,12 +79,12 @@ def test_sequential_consistency_is_that_of_the_definition(histories: int) -> Non
     rng = random.Random(31)
     of_each_sort = [0, 0]
     for number in range(max(30, histories // 2)):
-        make = (spoiled_history, nonsense_history)[number % 2]
+        make = (corrupted_history, nonsense_history)[number % 2]
         history = make(rng, Shape(ops=6, processes=2, keys=2))
         if not any(isinstance(op.outcome, Ok) for op in history.ops):
             continue
         expected = is_sequential(history.ops, MODEL)
-        verdict = judge(history, Condition.SEQUENTIAL)
+        verdict = run_check(history, Condition.SEQUENTIAL)
         assert verdicts.holds(verdict) == expected, print_history(history)
         of_each_sort[expected] += 1
         if isinstance(verdict, Invalid):
@@ -132,7 +132,7 @@ def may_have_seen(ops: Sequence[Op], read: Op) -> bool:
     return False
 
 
-@pytest.mark.parametrize("make", [spoiled_history, nonsense_history])
+@pytest.mark.parametrize("make", [corrupted_history, nonsense_history])
 def test_regularity_is_that_of_the_definition(make: Any, histories: int) -> None:
     rng = random.Random(make.__name__)
     of_each_sort = [0, 0]
@@ -155,7 +155,7 @@ def test_every_weaker_condition_follows_from_linearizability(histories: int) -> 
     rng = random.Random(7)
     linearizable = 0
     for number in range(2 * histories):
-        make = (spoiled_history, correct_history)[number % 2]
+        make = (corrupted_history, correct_history)[number % 2]
         history = make(rng, Shape(ops=9, values=(None, 3)[number // 2 % 2]))
         if not any(isinstance(op.outcome, Ok) and op.outcome.values for op in history.ops):
             continue
@@ -182,7 +182,7 @@ def test_a_stale_read_is_sequential_but_neither_regular_nor_safe() -> None:
     assert holds(history, Condition.SEQUENTIAL)
     assert holds(history, Condition.MONOTONIC_READS)
     for condition in (Condition.REGULAR, Condition.SAFE):
-        verdict = judge(history, condition)
+        verdict = run_check(history, condition)
         assert isinstance(verdict, Invalid)
         assert verdict.anomalies[0].evidence == (0, 3)
         assert (
@@ -193,8 +193,8 @@ def test_a_stale_read_is_sequential_but_neither_regular_nor_safe() -> None:
 
 def test_staleness_is_counted_from_the_overwriting_write() -> None:
     history = parse_history(STALE)
-    assert isinstance(judge(history, Condition.BOUNDED_STALENESS, 14), Valid)
-    verdict = judge(history, Condition.BOUNDED_STALENESS, 13)
+    assert isinstance(run_check(history, Condition.BOUNDED_STALENESS, 14), Valid)
+    verdict = run_check(history, Condition.BOUNDED_STALENESS, 13)
     assert isinstance(verdict, Invalid)
     assert "14 ns" in verdict.anomalies[0].explanation
     assert verdict.anomalies[0].source == "Golab, Li & Shah 2011"
@@ -202,7 +202,7 @@ def test_staleness_is_counted_from_the_overwriting_write() -> None:
 
 def test_going_back_is_not_monotonic() -> None:
     history = parse_history(f"{STALE}\n2: read x -> 1 [40, 41]")
-    verdict = judge(history, Condition.MONOTONIC_READS)
+    verdict = run_check(history, Condition.MONOTONIC_READS)
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].evidence == (4, 5)
     assert not holds(history, Condition.SEQUENTIAL)
@@ -226,7 +226,7 @@ def test_two_keys_may_be_bad_together_only() -> None:
     )
     for part in history.by_key().values():
         assert holds(part, Condition.SEQUENTIAL)
-    verdict = judge(history, Condition.SEQUENTIAL)
+    verdict = run_check(history, Condition.SEQUENTIAL)
     assert isinstance(verdict, Invalid)
     anomaly = verdict.anomalies[0]
     assert anomaly.kind == "not sequentially consistent"
@@ -246,19 +246,19 @@ def test_order_that_sequential_consistency_allows_is_no_evidence() -> None:
         2: write x 9     [5, 6]
         """
     )
-    verdict = judge(history, Condition.SEQUENTIAL)
+    verdict = run_check(history, Condition.SEQUENTIAL)
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].evidence == (1, 2, 4, 5)
 
 
 def test_budgets_and_empty_histories_are_unknown() -> None:
     history = parse_history("\n".join(f"{at}: write x {at} [1, 9]" for at in range(9)))
-    spoiled = parse_history(f"{print_history(history)}\n20: read x -> 77 [10, 11]")
-    verdict = WeakerChecker(MODEL, Condition.SEQUENTIAL).check(spoiled, Budget(states_max=50))
+    corrupted = parse_history(f"{print_history(history)}\n20: read x -> 77 [10, 11]")
+    verdict = WeakerChecker(MODEL, Condition.SEQUENTIAL).check(corrupted, Budget(states_max=50))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.MEMORY_LIMIT
     for condition in Condition:
-        assert isinstance(judge(parse_history(""), condition), Inconclusive)
+        assert isinstance(run_check(parse_history(""), condition), Inconclusive)
 
 
 def test_conditions_of_reads_are_for_registers() -> None:
@@ -266,7 +266,7 @@ def test_conditions_of_reads_are_for_registers() -> None:
         WeakerChecker(Queue(), Condition.REGULAR).check(parse_history(STALE), Budget())
 
 
-def test_identities_are_told_apart() -> None:
+def test_identities_are_distinguished() -> None:
     history = parse_history("0: write x 1 [1, 2]\n0: read x -> true [3, 4]")
     assert not holds(history, Condition.REGULAR)
     assert value_key(1) != value_key(True)

@@ -334,7 +334,7 @@ def test_each_key_begins_in_the_state_that_is_given(condition: Condition | None)
             assert isinstance(WeakerChecker(model, condition).check(begun, Budget()), kind)
 
 
-def test_a_model_in_a_file_judges_another_tools_history(tmp_path: Path) -> None:
+def test_a_model_in_a_file_checks_another_tools_history(tmp_path: Path) -> None:
     (tmp_path / "h.edn").write_text(
         '{:process 0 :type :invoke :f :take}\n{:process 0 :type :ok :f :take :value "a"}\n'
     )
@@ -369,7 +369,7 @@ def _remembers(self: Any, state: int, _: Call) -> Any:
     return state, self.calls
 
 
-MISTAKES: dict[str, dict[str, Callable[..., Any]]] = {
+BUGS: dict[str, dict[str, Callable[..., Any]]] = {
     "raised KeyError: 'oops'": {"apply": _fails},
     "raised KeyError": {"apply": lambda _, state, __: (state, 2), "describe": _fails},
     "raised SystemExit": {"apply": lambda *_: sys.exit(0)},
@@ -387,11 +387,11 @@ MISTAKES: dict[str, dict[str, Callable[..., Any]]] = {
 
 
 @pytest.mark.usefixtures("both_ways")
-@pytest.mark.parametrize("problem", MISTAKES)
+@pytest.mark.parametrize("problem", BUGS)
 def test_a_mistake_names_the_users_line(problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
     if problem == "did not return within":
         monkeypatch.setattr(preparation, "STEP_MAX_S", 0.1)
-    model = type("Mine", (Model,), {"initial": 0, **MISTAKES[problem]})()
+    model = type("Mine", (Model,), {"initial": 0, **BUGS[problem]})()
     with pytest.raises(UserCodeFailed, match=rf"Mine.*{problem}.*test_own_models\.py:\d+"):
         check(serial((Count(), 1)), model)
 

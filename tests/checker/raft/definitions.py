@@ -171,8 +171,8 @@ def _commit(facts: Facts, name: str, node: _Node, event: Committed) -> None:
     facts.decisions.append((term, name, log, own))
 
 
-def _begins(log: Log, beginning: Log) -> bool:
-    return log[: len(beginning)] == beginning
+def _begins(log: Log, initial: Log) -> bool:
+    return log[: len(initial)] == initial
 
 
 def violated(
@@ -191,13 +191,13 @@ def _violated(facts: Facts) -> Iterator[str]:
         for index in range(1, min(len(log), len(other_log)) + 1):
             if log[index - 1][0] == other_log[index - 1][0] and log[:index] != other_log[:index]:
                 yield "log matching"
-    for promised, _, log, _ in facts.decisions:
+    for required, _, log, _ in facts.decisions:
         for term, _, leader_log in facts.elections:
-            if promised < term and not _begins(leader_log, log):
+            if required < term and not _begins(leader_log, log):
                 yield "leader completeness"
-    for promised, log in facts.answers:
+    for required, log in facts.answers:
         for term, _, leader_log in facts.elections:
-            if promised < term and not _begins(leader_log, log):
+            if required < term and not _begins(leader_log, log):
                 yield "acknowledged entries are kept"
     for event, other_event in combinations(facts.applied, 2):
         if event.index == other_event.index:

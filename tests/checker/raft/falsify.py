@@ -35,8 +35,8 @@ class Run:
         self.traces = traces
         self._by_type: dict[type, list[tuple[Moment, Any]]] = {}
         for node in sorted(traces):
-            for place, event in enumerate(traces[node]):
-                moment = Moment(self, node, place)
+            for position, event in enumerate(traces[node]):
+                moment = Moment(self, node, position)
                 self._by_type.setdefault(type(event), []).append((moment, event))
 
     def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
@@ -50,7 +50,7 @@ class Moment:
 
     run: Run
     node: str
-    place: int
+    position: int
 
     def last(self, kind: type[E]) -> E:
         """Return the node's last ``kind`` event before this moment, even from before a restart.
@@ -58,7 +58,7 @@ class Moment:
         Raises:
             NoSuchEvent: There is none.
         """
-        return _first(kind, reversed(self.run.traces[self.node][: self.place]))
+        return _first(kind, reversed(self.run.traces[self.node][: self.position]))
 
     def next(self, kind: type[E]) -> E:
         """Return the next event of that type before the node restarts.
@@ -66,7 +66,7 @@ class Moment:
         Raises:
             NoSuchEvent: There is none.
         """
-        return _first(kind, self._rest_of_life())
+        return _first(kind, self._rest_of_incarnation())
 
     def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
         """Return all events of one type, of all nodes, as (position in the trace, event)."""
@@ -78,7 +78,7 @@ class Moment:
         Raises:
             NoSuchEvent: The node has no such entry, or got it in a snapshot.
         """
-        for event in reversed(self.run.traces[self.node][: self.place]):
+        for event in reversed(self.run.traces[self.node][: self.position]):
             if isinstance(event, Appended) and event.index == index:
                 return event
         raise NoSuchEvent(f"entry {index}")
@@ -86,7 +86,7 @@ class Moment:
     @property
     def leads(self) -> bool:
         """Return whether ``self.node`` is the leader at this point of its trace."""
-        for event in reversed(self.run.traces[self.node][: self.place]):
+        for event in reversed(self.run.traces[self.node][: self.position]):
             if isinstance(event, Booted | RoleChanged):
                 return isinstance(event, RoleChanged) and event.role == "leader"
         return False
@@ -94,7 +94,7 @@ class Moment:
     @property
     def voters(self) -> tuple[str, ...]:
         """Return the voting members, as ``self.node`` knows them at this point of its trace."""
-        for event in reversed(self.run.traces[self.node][: self.place]):
+        for event in reversed(self.run.traces[self.node][: self.position]):
             if isinstance(event, MembershipChanged):
                 return event.voters
             if isinstance(event, Booted):
@@ -105,8 +105,8 @@ class Moment:
         """Return a node that is not among those named."""
         return next(node for node in sorted(self.run.traces) if node not in names)
 
-    def _rest_of_life(self) -> Iterator[NodeEvent]:
-        for event in self.run.traces[self.node][self.place + 1 :]:
+    def _rest_of_incarnation(self) -> Iterator[NodeEvent]:
+        for event in self.run.traces[self.node][self.position + 1 :]:
             if isinstance(event, Booted):
                 return
             yield event
@@ -131,13 +131,13 @@ class Lie(Generic[E]):
     Attributes:
         rule: The invariant that the checker must report as violated. For a falsification that no
             invariant can detect, a text that says why.
-        tell: Returns what the trace says instead of the event.
+        falsify: Returns what the trace says instead of the event.
         fits: Returns something true if the event can be falsified in this way.
     """
 
     event: type[E]
     rule: Invariant | str
-    tell: Callable[[E, Moment], Replacement]
+    falsify: Callable[[E, Moment], Replacement]
     fits: Callable[[E, Moment], object] = _always
 
 
@@ -161,11 +161,11 @@ def falsify(lie: Lie[Any], run: Run, rng: random.Random) -> Falsified | None:
         try:
             if not lie.fits(event, moment):
                 continue
-            replacement = lie.tell(event, moment)
+            replacement = lie.falsify(event, moment)
         except NoSuchEvent:
             continue
         replacement = replacement if isinstance(replacement, tuple) else (replacement,)
         events = run.traces[moment.node]
-        events = (*events[: moment.place], *replacement, *events[moment.place + 1 :])
+        events = (*events[: moment.position], *replacement, *events[moment.position + 1 :])
         return Falsified({**run.traces, moment.node: events}, event, replacement)
     return None

@@ -170,7 +170,7 @@ class Script:
         self.vote = candidate
         self.events.append(Voted(at=self.now(), term=self.term, candidate=candidate))
 
-    def tell_vote(self) -> None:
+    def send_vote(self) -> None:
         assert self.vote is not None
         self.events.append(VoteSent(at=self.now(), term=self.term, candidate=self.vote))
 
@@ -179,7 +179,7 @@ class Script:
         self.adopt(term)
         self.vote_for(candidate)
         self.persist()
-        self.tell_vote()
+        self.send_vote()
 
     def lead(self, term: int, *voters: Script) -> None:
         """Elect this node in ``term``, correctly, by its own vote and those of ``voters``."""
@@ -218,10 +218,10 @@ class Script:
             )
         )
 
-    def tell_position(self) -> None:
-        self.tell_position_of(self.term, self.last_term, len(self.log))
+    def report_position(self) -> None:
+        self.report_position_of(self.term, self.last_term, len(self.log))
 
-    def tell_position_of(self, term: int, last_term: int, last_index: int) -> None:
+    def report_position_of(self, term: int, last_term: int, last_index: int) -> None:
         self.events.append(
             PositionSent(at=self.now(), term=term, last_term=last_term, last_index=last_index)
         )
@@ -292,7 +292,7 @@ def replicate(leader: Script, *followers: Script) -> None:
             follower.adopt(leader.term)
         follower.copy(leader)
         follower.persist()
-        follower.tell_position()
+        follower.report_position()
 
 
 def settle(leader: Script, *followers: Script) -> None:
@@ -317,7 +317,7 @@ def healthy() -> tuple[Script, Script, Script]:
     return n0, n1, n2
 
 
-def judge(*nodes: Script) -> Verdict:
+def run_check(*nodes: Script) -> Verdict:
     return check_traces({node.name: node.events for node in nodes}, budget=Budget())
 
 

@@ -10,7 +10,7 @@ from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.definitions import violated
 from tests.checker.raft.noise import CHECKED, noisy_cluster
-from tests.checker.raft.scripts import Script, judge, kinds
+from tests.checker.raft.scripts import Script, kinds, run_check
 from tests.sampling import deep_after
 
 
@@ -20,7 +20,7 @@ def test_the_monitor_agrees_with_the_quadratic_definitions(depth: int) -> None:
         nodes = noisy_cluster(random.Random(seed))
         known = {digest: log for node in nodes for digest, log in node.known.items()}
         expected = violated({node.name: node.events for node in nodes}, known)
-        actual = kinds(judge(*nodes)) & set(CHECKED)
+        actual = kinds(run_check(*nodes)) & set(CHECKED)
         assert actual == expected, seed
         seen.update(expected or {"nothing"})
     assert set(seen) == {*CHECKED, "nothing"}
@@ -43,7 +43,7 @@ def test_any_interleaving_of_the_nodes_gives_the_same_verdict(seed: int) -> None
     rng = random.Random(seed)
     for _ in range(400):
         nodes = noisy_cluster(rng)
-        expected = judge(*nodes)
+        expected = run_check(*nodes)
         for _ in range(3):
             actual = feed_shuffled(rng, nodes)
             assert type(actual) is type(expected)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from hearsay.checker.verdict import Invalid, Valid, combine
-from tests.checker.raft.scripts import cluster, found, healthy, judge, replicate, settle
+from tests.checker.raft.scripts import cluster, found, healthy, replicate, run_check, settle
 
 
-def test_a_leader_without_a_majority_is_told_before_what_it_lacks() -> None:
+def test_a_leader_without_a_majority_is_reported_before_what_it_lacks() -> None:
     n0, n1, n2 = healthy()
     n0.append(1)
     replicate(n0, n1)
     n0.commit_to(4, leads=True)
     n2.lead(3)
-    verdict = combine([judge(n0, n1, n2)])
+    verdict = combine([run_check(n0, n1, n2)])
     assert isinstance(verdict, Invalid)
     first, second = (anomaly.kind for anomaly in verdict.anomalies)
     assert (first, second) == ("elected by a majority", "leader completeness")
@@ -26,7 +26,7 @@ def test_only_who_commits_too_early_is_blamed_and_not_who_wrote_the_entry() -> N
     n1.lead(2, n2)
     replicate(n1, n2)
     n1.commit_to(1, leads=True)
-    assert found(judge(n0, n1, n2), "commit rule").nodes == ("n1",)
+    assert found(run_check(n0, n1, n2), "commit rule").nodes == ("n1",)
 
 
 def test_a_node_that_believes_in_its_own_branch_is_blamed_before_the_leader_of_the_other() -> None:
@@ -40,21 +40,21 @@ def test_a_node_that_believes_in_its_own_branch_is_blamed_before_the_leader_of_t
     n0.at = n1.at
     n0.commit_to(4)
     n0.commit_to(5)
-    verdict = combine([judge(n0, n1, n2)])
+    verdict = combine([run_check(n0, n1, n2)])
     assert isinstance(verdict, Invalid)
     first = verdict.anomalies[0]
     assert (first.kind, first.nodes) == ("commit rule", ("n0",))
     assert first.at == n0.events[-2].at
 
 
-def test_a_node_that_commits_in_the_place_of_the_leader_is_told_who_that_is() -> None:
+def test_a_node_that_commits_in_the_place_of_the_leader_is_reported_with_the_leader() -> None:
     n0, n1, n2 = healthy()
     n1.lead(2, n2)
     n0.at = n1.at
     n0.adopt(2)
     n0.commit_to(3, leads=True)
     assert "as leader of term 2, but n1 had been elected" in (
-        found(judge(n0, n1, n2), "commit rule").explanation
+        found(run_check(n0, n1, n2), "commit rule").explanation
     )
 
 
@@ -64,9 +64,9 @@ def test_a_deposed_leader_that_acknowledges_the_entry_of_another_is_found() -> N
     n1.append(2)
     settle(n1, n0, n2)
     n1.answer(4)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
     n0.answer(4, client="c2")
-    anomaly = found(judge(n0, n1, n2), "acknowledged entries are kept")
+    anomaly = found(run_check(n0, n1, n2), "acknowledged entries are kept")
     assert anomaly.explanation == (
         "n0 acknowledged a write of client c2 as entry 4 of term 2, a term that it never led"
     )
@@ -82,7 +82,7 @@ def test_a_leader_is_not_blamed_for_lacking_what_another_commits_without_a_major
     n0.at = n1.at
     n0.commit_to(4, leads=True)
     n0.commit_to(5, leads=True)
-    verdict = combine([judge(n0, n1, n2)])
+    verdict = combine([run_check(n0, n1, n2)])
     assert isinstance(verdict, Invalid)
     blamed = [(anomaly.kind, anomaly.nodes, anomaly.at) for anomaly in verdict.anomalies]
     first = n0.events[-2].at

@@ -25,7 +25,7 @@ GOOD: Final = Campaign(
     node=COMPACTING,
 )
 SEEDS: Final = (0, 2, 6, 7, 8)
-PLACES: Final = 2
+POSITIONS: Final = 2
 """The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
 
 
@@ -34,17 +34,17 @@ def runs() -> tuple[Run, ...]:
     return tuple(Run(GOOD.run(seed).traces) for seed in SEEDS)
 
 
-def falsify_each(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
-    """Falsify one event in each run, and return the first ``PLACES`` results.
+def falsify_each(expected: str, runs: tuple[Run, ...]) -> list[Falsified]:
+    """Falsify one event in each run, and return the first ``POSITIONS`` results.
 
-    The argument ``says`` is a key of ``LIES`` or ``UNSEEN``, and selects the falsification. Runs
-    without a suitable event are skipped.
+    The argument ``expected`` is a key of ``LIES`` or ``UNSEEN``, and selects the falsification.
+    Runs without a suitable event are skipped.
     """
-    lie = {**LIES, **UNSEEN}[says]
-    falsified = (falsify(lie, run, random.Random(says)) for run in runs)
-    places = list(islice((run for run in falsified if run is not None), PLACES))
-    assert places, "no run has such an event: add a seed to SEEDS"
-    return places
+    lie = {**LIES, **UNSEEN}[expected]
+    falsified = (falsify(lie, run, random.Random(expected)) for run in runs)
+    positions = list(islice((run for run in falsified if run is not None), POSITIONS))
+    assert positions, "no run has such an event: add a seed to SEEDS"
+    return positions
 
 
 @pytest.mark.deep
@@ -54,20 +54,20 @@ def test_the_true_traces_are_valid(runs: tuple[Run, ...]) -> None:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("says", LIES)
-def test_a_lie_is_found(says: str, runs: tuple[Run, ...]) -> None:
-    rule = LIES[says].rule
+@pytest.mark.parametrize("expected", LIES)
+def test_a_lie_is_found(expected: str, runs: tuple[Run, ...]) -> None:
+    rule = LIES[expected].rule
     assert isinstance(rule, Invariant)
-    for falsified in falsify_each(says, runs):
+    for falsified in falsify_each(expected, runs):
         anomaly = found(check_traces(falsified.traces, budget=Budget()), rule.kind)
         assert anomaly.at is not None
         assert anomaly.at >= falsified.true.at
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("says", UNSEEN)
-def test_a_lie_that_no_invariant_can_see_passes(says: str, runs: tuple[Run, ...]) -> None:
-    for falsified in falsify_each(says, runs):
+@pytest.mark.parametrize("expected", UNSEEN)
+def test_a_lie_that_no_invariant_can_see_passes(expected: str, runs: tuple[Run, ...]) -> None:
+    for falsified in falsify_each(expected, runs):
         verdict = check_traces(falsified.traces, budget=Budget())
         assert isinstance(verdict, Valid), "it is seen now: move it from unseen_lies.py to lies.py"
 
@@ -80,8 +80,8 @@ def test_there_is_a_lie_about_every_field_of_every_event(runs: tuple[Run, ...]) 
         for field in kind.__struct_fields__
         if field != "at"
     }
-    for says in (*LIES, *UNSEEN):
-        for falsified in falsify_each(says, runs):
+    for expected in (*LIES, *UNSEEN):
+        for falsified in falsify_each(expected, runs):
             true = falsified.true
             for event in falsified.replacement:
                 if type(event) is type(true):

@@ -15,10 +15,10 @@ from tests.checker.raft.scripts import (
     cluster,
     found,
     healthy,
-    judge,
     kinds,
     new_leader,
     replicate,
+    run_check,
     settle,
 )
 
@@ -26,14 +26,14 @@ from tests.checker.raft.scripts import (
 
 
 def test_a_healthy_run_is_valid_and_says_what_was_looked_at() -> None:
-    verdict = judge(*healthy())
+    verdict = run_check(*healthy())
     assert isinstance(verdict, Valid)
     assert verdict.note == ("39 node events; 3 nodes, 3 entries committed, terms with a leader: 1")
 
 
 def test_an_invariant_holds_only_after_an_event_that_could_break_it() -> None:
     def needs() -> set[str]:
-        verdict = judge(n0, n1, n2)
+        verdict = run_check(n0, n1, n2)
         assert isinstance(verdict, Valid)
         assert verdict.scope is not None
         return set(verdict.scope.unchecked.values())
@@ -54,19 +54,21 @@ def test_no_traces_are_nothing_to_check() -> None:
 
 
 def test_without_a_leader_there_is_nothing_to_check() -> None:
-    verdict = judge(*cluster())
+    verdict = run_check(*cluster())
     assert verdict == Inconclusive(Cause.NOTHING_TO_CHECK, "no leader was ever elected")
 
 
 def test_without_a_commit_there_is_nothing_to_check() -> None:
     n0, n1, n2 = cluster()
     n0.lead(1, n1)
-    assert judge(n0, n1, n2) == Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
+    assert run_check(n0, n1, n2) == Inconclusive(
+        Cause.NOTHING_TO_CHECK, "nothing was ever committed"
+    )
 
 
 def test_a_missing_trace_is_incomplete_evidence_naming_the_node() -> None:
     n0, n1, _ = healthy()
-    verdict = judge(n0, n1)
+    verdict = run_check(n0, n1)
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.INCOMPLETE_EVIDENCE
     assert "n2" in verdict.detail
@@ -75,7 +77,7 @@ def test_a_missing_trace_is_incomplete_evidence_naming_the_node() -> None:
 def test_a_trace_that_begins_late_is_incomplete_evidence() -> None:
     n0, n1, n2 = healthy()
     del n2.events[0]
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert isinstance(verdict, Inconclusive)
     assert "n2" in verdict.detail
 
@@ -84,7 +86,7 @@ def test_a_violation_is_reported_even_if_a_trace_is_missing() -> None:
     n0, n1, _ = cluster()
     n0.lead(1)
     n1.lead(1)
-    assert kinds(judge(n0, n1)) == {"election safety"}
+    assert kinds(run_check(n0, n1)) == {"election safety"}
 
 
 def test_a_spent_budget_is_unknown() -> None:
@@ -97,7 +99,7 @@ def test_a_spent_budget_is_unknown() -> None:
 def test_a_digest_that_cannot_be_is_named_with_its_line() -> None:
     n0, n1, n2 = healthy()
     n0.append(1, -5)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert isinstance(verdict, Inconclusive)
     assert verdict.detail.startswith(f"n0 line {len(n0.events)}: ")
     assert "-5" in verdict.detail
@@ -107,7 +109,7 @@ def test_repeated_violations_are_one_anomaly_with_a_count() -> None:
     n0, n1, n2 = healthy()
     for _ in range(4):
         n2.apply(3)
-    anomaly = found(judge(n0, n1, n2), "state-machine safety")
+    anomaly = found(run_check(n0, n1, n2), "state-machine safety")
     assert anomaly.details[-1] == "found 4 times (n2: 4); this is the first"
 
 
@@ -126,7 +128,7 @@ def test_clocks_of_nodes_may_disagree_by_any_amount() -> None:
             n1.grant(1, "n0")
             n0.append(1)
             settle(n0, n1, n2)
-            assert isinstance(judge(n0, n1, n2), Valid)
+            assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_a_clock_that_jumps_back_within_a_node_changes_nothing() -> None:
@@ -134,7 +136,7 @@ def test_a_clock_that_jumps_back_within_a_node_changes_nothing() -> None:
     n1.at -= 500
     n1.boot()
     n1.grant(2, "n2")
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- election safety ---------------------------------------------------------------
@@ -144,7 +146,7 @@ def test_two_leaders_of_one_term_are_named_with_their_events() -> None:
     n0, n1, n2 = cluster()
     n0.lead(4)
     n2.lead(4)
-    anomaly = found(judge(n0, n1, n2), "election safety")
+    anomaly = found(run_check(n0, n1, n2), "election safety")
     assert anomaly.explanation == "n0 and n2 were both leader of term 4"
     assert anomaly.source == "Ongaro & Ousterhout 2014, Figure 3: Election Safety"
     assert anomaly.evidence == ()
@@ -158,7 +160,7 @@ def test_two_leaders_of_different_terms_at_one_time_are_legal() -> None:
     n0, n1, n2 = healthy()
     new_leader(n1, n2, 2)  # n0 has not heard of term 2 and believes that it still leads.
     settle(n1, n2)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- leader append-only --------------------------------------------------------------
@@ -168,7 +170,7 @@ def test_a_leader_that_truncates_is_found() -> None:
     n0, n1, n2 = healthy()
     n0.append(1)
     n0.truncate(4)
-    anomaly = found(judge(n0, n1, n2), "leader append-only")
+    anomaly = found(run_check(n0, n1, n2), "leader append-only")
     assert anomaly.explanation == (
         "n0 truncated its entry 4 of term 1 while it was leader of term 1"
     )
@@ -190,7 +192,7 @@ def test_a_deposed_leader_may_truncate(how: str) -> None:
     n0.truncate(4)
     n0.copy(n1)
     n0.persist()
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- log matching --------------------------------------------------------------------
@@ -201,7 +203,7 @@ def test_one_position_with_two_entries_is_found() -> None:
     n0.append(1, 71)
     n2.append(1, 72)
     assert n2.at < n0.at
-    anomaly = found(judge(n0, n1, n2), "log matching")
+    anomaly = found(run_check(n0, n1, n2), "log matching")
     assert anomaly.explanation == ("n2 and n0 had different entries of term 1 at index 4")
     assert len(anomaly.details) == 2
     for line, node in zip(anomaly.details, (n2, n0), strict=True):
@@ -216,7 +218,7 @@ def test_equal_entries_after_different_prefixes_are_found_where_they_differ() ->
         node.append(second, 8)
         node.append(3, 9)
         node.append(3, 9)
-    anomaly = found(judge(n0, n1, n2), "log matching")
+    anomaly = found(run_check(n0, n1, n2), "log matching")
     assert anomaly.explanation == (
         "n0 and n1 both had an entry 3 of term 3, but their logs before it differ, from entry 2 on"
     )
@@ -227,7 +229,7 @@ def test_one_node_that_contradicts_its_own_past_is_found() -> None:
     n0.append(1, 71)
     n0.boot()
     n0.append(1, 72)
-    anomaly = found(judge(n0, n1, n2), "log matching")
+    anomaly = found(run_check(n0, n1, n2), "log matching")
     assert anomaly.explanation.startswith("n0, at two different times, had different entries ")
 
 
@@ -236,7 +238,7 @@ def test_different_uncommitted_tails_of_different_terms_are_legal() -> None:
     n0.append(1, 71)
     new_leader(n1, n2, 2)
     settle(n1, n2)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- leader completeness ---------------------------------------------------------------
@@ -248,7 +250,7 @@ def test_a_leader_that_lacks_a_committed_entry_is_found() -> None:
     replicate(n0, n1)
     n0.commit_to(4, leads=True)
     n2.lead(3)
-    anomaly = found(judge(n0, n1, n2), "leader completeness")
+    anomaly = found(run_check(n0, n1, n2), "leader completeness")
     assert anomaly.explanation == (
         "n2 became leader of term 3 without entry 4, which n0 committed as leader of term 1"
     )
@@ -266,7 +268,7 @@ def test_a_leader_may_lack_what_a_later_leader_commits() -> None:
     n0.lead(3, *nodes[3:])
     n0.append(3)
     settle(n0, n1, n3)
-    assert isinstance(judge(*nodes), Valid)
+    assert isinstance(run_check(*nodes), Valid)
     assert n4.log == ()
 
 
@@ -279,7 +281,7 @@ def test_different_entries_applied_at_one_index_are_found() -> None:
         node.append(1, digest)
         node.commit_to(1)
         node.apply()
-    anomaly = found(judge(n0, n1, n2), "state-machine safety")
+    anomaly = found(run_check(n0, n1, n2), "state-machine safety")
     assert "n0 and n2 applied different entries at index 1" in anomaly.explanation
 
 
@@ -291,7 +293,7 @@ def test_a_skipped_apply_is_found() -> None:
     n2.copy(n0)
     n2.commit_to(5)
     n2.apply(5)
-    anomaly = found(judge(n0, n1, n2), "state-machine safety")
+    anomaly = found(run_check(n0, n1, n2), "state-machine safety")
     assert anomaly.explanation == "n2 applied entry 5 of term 1 right after entry 3"
 
 
@@ -302,7 +304,7 @@ def test_a_different_result_of_one_entry_is_found() -> None:
     n2.copy(n0)
     n2.commit_to(4)
     n2.apply(result=1)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"state-machine determinism"}
     assert "entry 4 of term 1" in found(verdict, "state-machine determinism").explanation
 
@@ -314,7 +316,7 @@ def test_a_restarted_node_applies_its_log_again() -> None:
     n2.apply()
     n2.commit_to(3)
     n2.apply()
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- commit points -----------------------------------------------------------------------
@@ -323,7 +325,7 @@ def test_a_restarted_node_applies_its_log_again() -> None:
 def test_a_commit_point_that_goes_back_is_found() -> None:
     n0, n1, n2 = healthy()
     n1.commit_to(2)
-    anomaly = found(judge(n0, n1, n2), "commit points never go back")
+    anomaly = found(run_check(n0, n1, n2), "commit points never go back")
     assert anomaly.explanation == (
         "n1 moved its commit point back from index 3 to index 2 of term 1"
     )
@@ -333,7 +335,7 @@ def test_an_older_commit_point_after_a_restart_is_legal() -> None:
     n0, n1, n2 = healthy()
     n1.boot(commit=1)
     n1.commit_to(2)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_a_restart_with_a_commit_point_never_reached_is_found() -> None:
@@ -343,13 +345,13 @@ def test_a_restart_with_a_commit_point_never_reached_is_found() -> None:
     n2.copy(n0)
     n2.persist()
     n2.boot(commit=4)
-    assert kinds(judge(n0, n1, n2)) == {"recovery"}
+    assert kinds(run_check(n0, n1, n2)) == {"recovery"}
 
 
 def test_a_commit_point_beyond_the_log_is_found() -> None:
     n0, n1, n2 = healthy()
     n1.commit_to(9)
-    assert kinds(judge(n0, n1, n2)) == {"commit point within the log"}
+    assert kinds(run_check(n0, n1, n2)) == {"commit point within the log"}
 
 
 def test_an_entry_of_an_older_term_committed_by_counting_is_found() -> None:
@@ -360,7 +362,7 @@ def test_an_entry_of_an_older_term_committed_by_counting_is_found() -> None:
     n0.lead(2, n1)
     replicate(n0, n1, n2)
     n0.commit_to(1, leads=True)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"commit rule"}
     assert found(verdict, "commit rule").explanation == (
         "n0, leader of term 2, committed entry 1 of the earlier term 1 by counting replicas"
@@ -375,7 +377,7 @@ def test_older_entries_commit_together_with_one_of_the_own_term() -> None:
     n0.lead(2, n1)
     n0.append(2)
     settle(n0, n1, n2)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_a_commit_without_a_durable_majority_is_found() -> None:
@@ -384,14 +386,14 @@ def test_a_commit_without_a_durable_majority_is_found() -> None:
     n0.persist()
     n1.copy(n0)
     n0.commit_to(4, leads=True)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"commit rule"}
     assert found(verdict, "commit rule").explanation == (
         "n0, the leader of term 1, committed entry 4 when only 1 of 3 nodes had it on disk (n0),"
         " but 2 were needed"
     )
     n1.persist()
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_the_leaders_own_disk_counts_only_from_when_it_holds_the_entry() -> None:
@@ -401,10 +403,10 @@ def test_the_leaders_own_disk_counts_only_from_when_it_holds_the_entry() -> None
     n1.persist()
     n0.commit_to(4, leads=True)
     n0.persist()
-    assert kinds(judge(n0, n1, n2)) == {"commit rule"}
+    assert kinds(run_check(n0, n1, n2)) == {"commit rule"}
     n2.copy(n0)
     n2.persist()
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_a_position_held_only_in_a_later_term_does_not_count() -> None:
@@ -415,9 +417,9 @@ def test_a_position_held_only_in_a_later_term_does_not_count() -> None:
     n2.grant(2, "n1")
     n2.copy(n0)
     n2.persist()
-    n2.tell_position()
+    n2.report_position()
     n0.commit_to(4, leads=True)
-    assert kinds(judge(n0, n1, n2)) == {"commit rule"}
+    assert kinds(run_check(n0, n1, n2)) == {"commit rule"}
 
 
 def test_a_member_that_is_not_heard_may_have_been_the_missing_one() -> None:
@@ -425,8 +427,8 @@ def test_a_member_that_is_not_heard_may_have_been_the_missing_one() -> None:
     n0.append(1)
     n0.persist()
     n0.commit_to(4, leads=True)
-    assert kinds(judge(n0, n1, n2)) == {"commit rule"}
-    assert isinstance(judge(n0, n1), Inconclusive)
+    assert kinds(run_check(n0, n1, n2)) == {"commit rule"}
+    assert isinstance(run_check(n0, n1), Inconclusive)
 
 
 def test_a_follower_that_takes_an_uncommitted_entry_for_committed_is_found() -> None:
@@ -434,10 +436,10 @@ def test_a_follower_that_takes_an_uncommitted_entry_for_committed_is_found() -> 
     n0.append(1)
     replicate(n0, n1)
     n1.commit_to(4)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"commit rule"}
     n0.commit_to(4, leads=True)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_two_committed_branches_are_found() -> None:
@@ -448,7 +450,7 @@ def test_two_committed_branches_are_found() -> None:
     n1.append(2)
     settle(n1, n2)
     n0.commit_to(4)
-    anomaly = found(judge(n0, n1, n2), "one committed log")
+    anomaly = found(run_check(n0, n1, n2), "one committed log")
     assert "diverge at entry 4" in anomaly.explanation
     assert "n0" in anomaly.explanation
 
@@ -459,7 +461,7 @@ def test_two_committed_branches_are_found() -> None:
 def test_truncating_below_the_own_commit_point_is_found() -> None:
     n0, n1, n2 = healthy()
     n1.truncate(3)
-    anomaly = found(judge(n0, n1, n2), "committed entries are never truncated")
+    anomaly = found(run_check(n0, n1, n2), "committed entries are never truncated")
     assert anomaly.explanation == (
         "n1 truncated its entry 3 of term 1, which it knew to be committed"
     )
@@ -470,9 +472,9 @@ def test_truncating_what_the_leader_of_the_last_term_committed_is_found() -> Non
     n0.append(1)
     replicate(n0, n1)
     n1.truncate(4)
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
     n0.commit_to(4, leads=True)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"committed entries are never truncated"}
     assert found(verdict, "committed entries are never truncated").explanation == (
         "n1 truncated entry 4 of term 1, which n0 committed as leader of term 1"
@@ -493,7 +495,7 @@ def test_an_entry_may_be_truncated_by_one_and_committed_later_by_another() -> No
     n0.lead(3, n3, n4)
     n0.append(3)
     settle(n0, n3, n4)
-    assert isinstance(judge(*nodes), Valid)
+    assert isinstance(run_check(*nodes), Valid)
 
 
 # --- applied and acknowledged -----------------------------------------------------------
@@ -503,7 +505,7 @@ def test_applying_before_the_commit_is_found() -> None:
     n0, n1, n2 = healthy()
     n0.append(1)
     n0.apply()
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"applied is a prefix of committed"}
     assert found(verdict, "applied is a prefix of committed").explanation == (
         "n0 applied entry 4 of term 1 while its commit point was index 3"
@@ -515,14 +517,14 @@ def test_applying_what_is_not_in_the_log_is_found() -> None:
     n2.boot(commit=3)
     n2.log = ((1, 4), *n2.log[1:])
     n2.apply()
-    assert "applied is a prefix of committed" in kinds(judge(n0, n1, n2))
+    assert "applied is a prefix of committed" in kinds(run_check(n0, n1, n2))
 
 
 def test_an_answer_before_the_commit_is_found() -> None:
     n0, n1, n2 = healthy()
     n0.append(1)
     n0.answer(4, client="c9", sequence=3)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"acknowledged entries are kept"}
     assert found(verdict, "acknowledged entries are kept").explanation == (
         "n0 acknowledged entry 4 of term 1 to client c9, although it did not know that the entry"
@@ -538,7 +540,7 @@ def test_an_acknowledged_entry_that_a_later_leader_lacks_is_found() -> None:
     n0.answer(4)
     n2.grant(2, "n1")
     n1.lead(2)
-    anomaly = found(judge(n0, n1, n2), "acknowledged entries are kept")
+    anomaly = found(run_check(n0, n1, n2), "acknowledged entries are kept")
     assert anomaly.explanation == (
         "n1 became leader of term 2 without entry 4, although n0 acknowledged entry 4 to client c1"
     )
@@ -550,7 +552,7 @@ def test_an_acknowledged_entry_that_later_leaders_hold_is_legal() -> None:
     new_leader(n1, n2, 2)
     settle(n1, n2)
     n1.answer(3)  # The same request, repeated to the new leader.
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 # --- origins -----------------------------------------------------------------------------
@@ -559,7 +561,7 @@ def test_an_acknowledged_entry_that_later_leaders_hold_is_legal() -> None:
 def test_an_entry_that_no_leader_had_is_found() -> None:
     n0, n1, n2 = healthy()
     n1.append(1)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"entries come from leaders"}
     assert found(verdict, "entries come from leaders").explanation == (
         "n1 appended entry 4 of term 1, which n0, the leader, never wrote"
@@ -567,14 +569,14 @@ def test_an_entry_that_no_leader_had_is_found() -> None:
     n0.append(
         1
     )  # VectorClocks may differ, so it proves nothing that n0's append is recorded later.
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
-def test_of_two_entries_at_one_place_the_one_that_the_leader_did_not_write_is_blamed() -> None:
+def test_of_two_entries_at_one_index_the_one_that_the_leader_did_not_write_is_blamed() -> None:
     n0, n1, n2 = healthy()
     n1.append(1, 5)
     n0.append(1)
-    anomaly = found(judge(n0, n1, n2), "entries come from leaders")
+    anomaly = found(run_check(n0, n1, n2), "entries come from leaders")
     assert anomaly.explanation == "n1 stored entry 4 of term 1, but leader n0 wrote it differently"
     assert anomaly.nodes == ("n1",)
     assert anomaly.since == anomaly.at == n1.events[-1].at
@@ -599,7 +601,7 @@ def test_entries_that_differ_show_the_fields_that_differ(
     n0, n1, n2 = healthy()
     n1.append(1, 5, **stored)
     n0.append(1, session="p3#1", commands="put 1")
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     foreign = found(verdict, "entries come from leaders")
     assert foreign.explanation.endswith(f"wrote it differently{difference}")
     assert any("session p3#1, commands put 1" in line for line in foreign.details)
@@ -607,11 +609,11 @@ def test_entries_that_differ_show_the_fields_that_differ(
     assert all((field in unmatched) == (field in difference) for field in ("session", "commands"))
 
 
-def test_a_follower_that_stores_an_entry_twice_is_told_so() -> None:
+def test_a_follower_that_stores_an_entry_twice_is_reported() -> None:
     n0, n1, n2 = healthy()
     for node in (n0, n1, n1):
         node.append(1, 72)
-    anomaly = found(judge(n0, n1, n2), "entries come from leaders")
+    anomaly = found(run_check(n0, n1, n2), "entries come from leaders")
     assert anomaly.explanation == (
         "n1 appended entry 5 of term 1, which n0, the leader, never wrote: it is a copy of entry 4"
     )
@@ -620,22 +622,22 @@ def test_a_follower_that_stores_an_entry_twice_is_told_so() -> None:
 def test_a_term_without_an_election_is_found() -> None:
     n0, n1, n2 = healthy()
     n1.adopt(7)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"a term begins with an election"}
     assert found(verdict, "a term begins with an election").explanation == (
         "n1 entered term 7, in which no node ever voted"
     )
     n2.grant(7, "n2")
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
 
 
 def test_a_write_that_is_acknowledged_as_two_entries_is_found() -> None:
     n0, n1, n2 = healthy()
     n0.answer(2, "c1", 5)
     n0.answer(2, "c1", 5)  # The client repeated its request and got the first answer again.
-    assert isinstance(judge(n0, n1, n2), Valid)
+    assert isinstance(run_check(n0, n1, n2), Valid)
     n0.answer(3, "c1", 5)
-    verdict = judge(n0, n1, n2)
+    verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"exactly once"}
     assert found(verdict, "exactly once").explanation == (
         "write 5 of client c1 was acknowledged as entry 2 of term 1 and as entry 3 of term 1"

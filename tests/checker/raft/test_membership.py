@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hearsay.checker.verdict import Valid
-from tests.checker.raft.scripts import Script, cluster, found, judge, kinds, replicate, settle
+from tests.checker.raft.scripts import Script, cluster, found, kinds, replicate, run_check, settle
 
 FOUR = ("n0", "n1", "n2", "n3")
 WITHOUT_N3 = ("n0", "n1", "n2")
@@ -28,7 +28,7 @@ def follow(leader: Script, *followers: Script) -> None:
         follower.append(leader.term, CHANGE)
         follower.take_voters(len(follower.log), *leader.members)
         follower.persist()
-        follower.tell_position()
+        follower.report_position()
 
 
 def without_n3() -> tuple[Script, Script, Script, Script]:
@@ -48,7 +48,7 @@ def test_two_of_the_three_that_are_left_are_enough() -> None:
     n0.append(1)
     replicate(n0, n1)
     n0.commit_to(4, leads=True)
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)
 
 
 def test_the_position_of_a_removed_node_does_not_count() -> None:
@@ -56,7 +56,7 @@ def test_the_position_of_a_removed_node_does_not_count() -> None:
     n0.append(1)
     replicate(n0, n3)
     n0.commit_to(4, leads=True)
-    anomaly = found(judge(n0, n1, n2, n3), "commit rule")
+    anomaly = found(run_check(n0, n1, n2, n3), "commit rule")
     assert anomaly.explanation == (
         "n0, the leader of term 1, committed entry 4 when only 1 of 3 nodes had it on disk (n0),"
         " but 2 were needed; n3 had it, too, but did not belong to the cluster"
@@ -77,11 +77,11 @@ def test_a_majority_of_the_old_voters_only_does_not_count() -> None:
     for copy, node in zip(legal, (n0, n1, n2, n3), strict=True):
         copy.__dict__.update({**node.__dict__, "events": list(node.events)})
     n0.commit_to(2, leads=True)  # Two are a majority of three, but not of four.
-    assert kinds(judge(n0, n1, n2, n3)) == {"commit rule"}
+    assert kinds(run_check(n0, n1, n2, n3)) == {"commit rule"}
     m0, m1, m2, m3 = legal
     follow(m0, m2)
     m0.commit_to(2, leads=True)
-    assert isinstance(judge(m0, m1, m2, m3), Valid)
+    assert isinstance(run_check(m0, m1, m2, m3), Valid)
 
 
 def test_a_leader_that_removed_itself_does_not_count_itself() -> None:
@@ -94,31 +94,31 @@ def test_a_leader_that_removed_itself_does_not_count_itself() -> None:
         n0.change("n1", "n2", digest=CHANGE)
         follow(n0, *(n1, n2)[:followers])
         n0.commit_to(2, leads=True)
-        verdict = judge(*nodes)
+        verdict = run_check(*nodes)
         assert isinstance(verdict, Valid) if valid else kinds(verdict) == {"commit rule"}
 
 
 def test_the_vote_of_a_removed_node_does_not_count() -> None:
     n0, n1, n2, n3 = without_n3()
     n1.lead(2, n3)
-    anomaly = found(judge(n0, n1, n2, n3), "elected by a majority")
+    anomaly = found(run_check(n0, n1, n2, n3), "elected by a majority")
     assert anomaly.explanation == ("n1 became leader of term 2 with only 1 of 3 votes (n1)")
 
 
 def test_the_vote_of_another_voter_does() -> None:
     n0, n1, n2, n3 = without_n3()
     n1.lead(2, n2)
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)
 
 
 def test_a_node_whose_log_lags_is_elected_by_the_voters_of_its_own_log() -> None:
     n0, n1, n2, n3 = without_n3()
     n0.lead(2, n1)
     replicate(n0, n1, n2)
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)
     n0, n1, n2, n3 = four()
     n0.lead(2, n1)  # Two are no majority of four.
-    assert kinds(judge(n0, n1, n2, n3)) == {"elected by a majority"}
+    assert kinds(run_check(n0, n1, n2, n3)) == {"elected by a majority"}
 
 
 def test_after_a_restart_the_voters_are_those_of_the_log() -> None:
@@ -128,7 +128,7 @@ def test_after_a_restart_the_voters_are_those_of_the_log() -> None:
     n1.append(2)
     replicate(n1, n2)
     n1.commit_to(4, leads=True)
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)
 
 
 # --- one change at a time ----------------------------------------------------------
@@ -138,14 +138,14 @@ def test_a_second_change_before_the_first_is_committed_is_found() -> None:
     n0, n1, n2, n3 = four()
     n0.change(*WITHOUT_N3)
     n0.change("n0", "n1")
-    anomaly = found(judge(n0, n1, n2, n3), "one membership change at a time")
+    anomaly = found(run_check(n0, n1, n2, n3), "one membership change at a time")
     assert "at entry 4 before the change at entry 3 was committed" in anomaly.explanation
 
 
 def test_a_second_change_after_the_first_is_committed_is_legal() -> None:
     n0, n1, n2, n3 = without_n3()
     n0.change("n0", "n1")
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)
 
 
 def test_a_change_before_an_entry_of_the_leaders_own_term_is_committed_is_found() -> None:
@@ -157,7 +157,7 @@ def test_a_change_before_an_entry_of_the_leaders_own_term_is_committed_is_found(
             replicate(n1, n2, n3)
             n1.commit_to(3, leads=True)
         n1.change("n1", "n2", "n3")
-        verdict = judge(n0, n1, n2, n3)
+        verdict = run_check(n0, n1, n2, n3)
         if commits_first:
             assert isinstance(verdict, Valid)
         else:
@@ -168,7 +168,7 @@ def test_a_change_before_an_entry_of_the_leaders_own_term_is_committed_is_found(
 def test_two_servers_in_one_step_are_found() -> None:
     n0, n1, n2, n3 = four()
     n0.change("n0", "n1")
-    anomaly = found(judge(n0, n1, n2, n3), "one membership change at a time")
+    anomaly = found(run_check(n0, n1, n2, n3), "one membership change at a time")
     assert anomaly.explanation == (
         "n0 changed the voters from n0, n1, n2, n3 to n0, n1 in one step, at entry 3"
     )
@@ -179,7 +179,7 @@ def test_two_nodes_that_read_one_entry_differently_are_found() -> None:
     n0.change(*WITHOUT_N3, digest=CHANGE)
     n1.append(1, CHANGE)
     n1.take_voters(3, "n0", "n1", "n3")
-    anomaly = found(judge(n0, n1, n2, n3), "one membership change at a time")
+    anomaly = found(run_check(n0, n1, n2, n3), "one membership change at a time")
     assert anomaly.explanation == (
         "from entry 3 of term 1 on, n0 says the voters are n0, n1, n2, but n1 says n0, n1, n3"
     )
@@ -201,4 +201,4 @@ def test_a_change_that_is_truncated_was_none() -> None:
     replicate(n0, n2, n3)
     n0.commit_to(4, leads=True)
     n0.change("n0", "n1", "n2")
-    assert isinstance(judge(n0, n1, n2, n3), Valid)
+    assert isinstance(run_check(n0, n1, n2, n3), Valid)

@@ -41,7 +41,7 @@ def step_of(node: str, line: int, text: str) -> PartialEvent:
     return msgspec.convert({"node": node, "line": line, "type": kind, **fields}, PartialEvent)
 
 
-def judge(*scripts: str, forgetful: Sequence[str] = ()) -> Verdict | None:
+def run_check(*scripts: str, forgetful: Sequence[str] = ()) -> Verdict | None:
     traces = {
         f"n{number}": [step_of(f"n{number}", *each) for each in enumerate(script.split(","), 1)]
         for number, script in enumerate(scripts)
@@ -50,7 +50,7 @@ def judge(*scripts: str, forgetful: Sequence[str] = ()) -> Verdict | None:
 
 
 BOOTSTRAP: Final = "follower 1, append 1 1 a, append 2 1 b, commit 2, apply 1 a, apply 2 b"
-LAWFUL: Final = {
+LEGAL: Final = {
     "only roles": ("leader 1, follower 2", "follower 1, candidate 2, leader 2"),
     "only applies, some skipped": ("apply 2 a, apply 5 b", "apply 2 a, apply 4 c, apply 5 b"),
     "applies begin again": ("apply 1 a, apply 2 b, apply 1 a", "boot, apply 1 a, boot, apply 2 b"),
@@ -112,25 +112,25 @@ BROKEN: Final = [
 ]
 
 
-@pytest.mark.parametrize("name", LAWFUL)
-def test_a_lawful_variant_is_valid(name: str) -> None:
-    assert isinstance(judge(*LAWFUL[name]), Valid)
+@pytest.mark.parametrize("name", LEGAL)
+def test_a_legal_variant_is_valid(name: str) -> None:
+    assert isinstance(run_check(*LEGAL[name]), Valid)
 
 
 @pytest.mark.parametrize("case", BROKEN, ids="; ".join)
 def test_the_least_evidence_proves_a_violation(case: tuple[str, ...]) -> None:
-    verdict = judge(*case[1:])
+    verdict = run_check(*case[1:])
     assert isinstance(verdict, Invalid)
     assert case[0] in kinds(verdict)
 
 
 def test_a_node_whose_disk_was_damaged_may_forget_its_term() -> None:
-    assert isinstance(judge("leader 3, boot 0, leader 1", forgetful=["n0"]), Valid)
-    assert isinstance(judge("leader 3, boot 0", forgetful=["n1"]), Invalid)
+    assert isinstance(run_check("leader 3, boot 0, leader 1", forgetful=["n0"]), Valid)
+    assert isinstance(run_check("leader 3, boot 0", forgetful=["n1"]), Invalid)
 
 
 def test_the_verdict_says_what_was_checked_and_what_the_rest_needs() -> None:
-    verdict = judge("leader 1, follower 2", "leader 2")
+    verdict = run_check("leader 1, follower 2", "leader 2")
     assert isinstance(verdict, Valid)
     assert verdict.scope is not None
     assert verdict.scope.checked == ("election safety", "terms never go back")
@@ -139,7 +139,7 @@ def test_the_verdict_says_what_was_checked_and_what_the_rest_needs() -> None:
 
 @pytest.mark.parametrize("script", ["follower 1, follower 2", "apply 1, apply 2", "apply 1 a"])
 def test_evidence_that_decides_nothing_gives_no_verdict(script: str) -> None:
-    assert judge(script) is None
+    assert run_check(script) is None
 
 
 def project(

@@ -39,7 +39,7 @@ class Polls:
         self.now = Nanos(0)
         self.polls: list[NodePoll] = []
         self.events: list[Event] = []
-        self._lives: dict[str, int] = defaultdict(lambda: 1)
+        self._incarnations: dict[str, int] = defaultdict(lambda: 1)
         self._logs: dict[str, Sequence[LogEntry]] = {}
 
     def show(
@@ -69,16 +69,23 @@ class Polls:
         log: Sequence[LogEntry] | None,
         after_ns: int = SECOND // 10,
     ) -> None:
-        life, now = self._lives[node], Nanos(self.now + after_ns)
+        incarnation, now = self._incarnations[node], Nanos(self.now + after_ns)
         self.polls.append(
-            StatusPoll(node=node, incarnation=life, requested=now, answered=now, status=status)
+            StatusPoll(
+                node=node, incarnation=incarnation, requested=now, answered=now, status=status
+            )
         )
         if log is not None:
             kept, added = diff_logs(self._logs.get(node, ()), log)
             self._logs[node] = log
             self.polls.append(
                 LogPoll(
-                    node=node, incarnation=life, requested=now, answered=now, kept=kept, added=added
+                    node=node,
+                    incarnation=incarnation,
+                    requested=now,
+                    answered=now,
+                    kept=kept,
+                    added=added,
                 )
             )
         self.now = now
@@ -116,7 +123,7 @@ class Polls:
             FaultBegan(time=self.now, fault=fault, kind=kind, nodes=(node,), detail="")
         )
         self.events.append(FaultEnded(time=self.now, fault=fault, evidence=""))
-        self._lives[node] += 1
+        self._incarnations[node] += 1
         return self
 
     def verdict(self) -> Verdict | None:
@@ -260,7 +267,7 @@ BROKEN = {
     ),
 }
 
-LAWFUL = {
+LEGAL = {
     "a stalled leader with an old term": led(1)
     .show("n1", "follower", 1)
     .show("n1", "leader", 1, times=LONG)
@@ -414,9 +421,9 @@ def test_polls_show_a_violation(name: str) -> None:
     assert polls.broken().keys() == invariants
 
 
-@pytest.mark.parametrize("name", LAWFUL)
-def test_lawful_polls_break_nothing(name: str) -> None:
-    assert isinstance(verdict := LAWFUL[name].verdict(), Valid | None), verdict
+@pytest.mark.parametrize("name", LEGAL)
+def test_legal_polls_break_nothing(name: str) -> None:
+    assert isinstance(verdict := LEGAL[name].verdict(), Valid | None), verdict
 
 
 def test_without_indexes_only_a_fault_explains_a_long_second_claim() -> None:
@@ -594,7 +601,7 @@ def _step(rng: random.Random, nodes: dict[str, _Replica], leap_max: int) -> str 
     leap_max=st.sampled_from((1, 1, 9)),
     missing=st.sets(st.sampled_from(Status.__struct_fields__), max_size=2),
 )
-def test_torn_stalled_and_lost_polls_of_a_lawful_cluster_break_nothing(
+def test_torn_stalled_and_lost_polls_of_a_legal_cluster_break_nothing(
     seed: int, leap_max: int, missing: set[str]
 ) -> None:
     rng, polls = random.Random(seed), Polls()

@@ -30,7 +30,7 @@ def test_equal_logs_are_the_same_object() -> None:
     assert extend(root, 1, 6, HERE)[0] is not one
 
 
-def test_questions_about_prefixes_agree_with_walking_the_parents() -> None:
+def test_queries_about_prefixes_agree_with_walking_the_parents() -> None:
     rng = random.Random(1)
     prefixes = [empty_log()]
     for _ in range(300):

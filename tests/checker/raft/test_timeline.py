@@ -9,8 +9,8 @@ def test_a_leadership_lasts_from_election_to_stepping_down() -> None:
     n0, n1, n2 = healthy()
     since = 60
     n0.adopt(2)
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
-    assert life.leaderships == (
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
+    assert timeline.leaderships == (
         Leadership(node="n0", term=1, since_ns=since, until_ns=n0.events[-1].at),
     )
 
@@ -20,9 +20,9 @@ def test_a_dead_leader_led_until_its_last_event() -> None:
     last = n0.events[-1].at
     n0.at += 10_000
     n0.boot()
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
-    assert [led.until_ns for led in life.leaderships] == [last]
-    assert life.boots == (
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
+    assert [led.until_ns for led in timeline.leaderships] == [last]
+    assert timeline.boots == (
         Boot(node="n0", at=10, incarnation=1, term=0),
         Boot(node="n1", at=10, incarnation=1, term=0),
         Boot(node="n2", at=10, incarnation=1, term=0),
@@ -32,41 +32,41 @@ def test_a_dead_leader_led_until_its_last_event() -> None:
 
 def test_a_leader_at_the_end_led_until_its_last_event() -> None:
     nodes = healthy()
-    life = cluster_timeline({node.name: node.events for node in nodes})
-    assert life.leaderships[0].until_ns == nodes[0].events[-1].at
+    timeline = cluster_timeline({node.name: node.events for node in nodes})
+    assert timeline.leaderships[0].until_ns == nodes[0].events[-1].at
 
 
 def test_terms_and_commit_points_are_steps() -> None:
     n0, n1, n2 = healthy()
     n1.adopt(2)
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
-    assert [point.value for point in life.terms["n1"]] == [0, 1, 2]
-    assert [point.value for point in life.commit_points["n1"]] == [0, 3]
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
+    assert [point.value for point in timeline.terms["n1"]] == [0, 1, 2]
+    assert [point.value for point in timeline.commit_points["n1"]] == [0, 3]
 
 
 def test_long_series_are_thinned_and_keep_both_ends() -> None:
     n0, n1, n2 = healthy()
     for term in range(2, 1_000):
         n1.adopt(term)
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)}, points_max=50)
-    assert len(life.terms["n1"]) == 50
-    assert life.terms["n1"][0] == Point(10, 0)
-    assert life.terms["n1"][-1] == Point(n1.events[-1].at, 999)
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)}, points_max=50)
+    assert len(timeline.terms["n1"]) == 50
+    assert timeline.terms["n1"][0] == Point(10, 0)
+    assert timeline.terms["n1"][-1] == Point(n1.events[-1].at, 999)
 
 
-def test_no_traces_have_no_life() -> None:
-    life = cluster_timeline({})
-    assert (life.leaderships, life.boots, life.terms) == ((), (), {})
+def test_no_traces_have_no_timeline() -> None:
+    timeline = cluster_timeline({})
+    assert (timeline.leaderships, timeline.boots, timeline.terms) == ((), (), {})
 
 
-def test_a_life_ends_with_its_last_event_or_with_its_own_word() -> None:
+def test_an_incarnation_ends_with_its_last_event_or_with_its_own_word() -> None:
     n0, n1, n2 = healthy()
     died = n0.events[-1].at
     n0.at += 10_000
     n0.boot()
     n1.events.append(Stopped(at=n1.now(), reason="shut down"))
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
-    assert life.ends == (
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
+    assert timeline.ends == (
         *sorted(
             (
                 ProcessExit(node="n0", at=died, reason=""),
@@ -82,8 +82,8 @@ def test_roles_logs_and_sources_are_steps() -> None:
     n1.events.append(SourceChosen(at=n1.now(), source="n0"))
     n1.events.append(SourceChosen(at=n1.now(), source="n0"))
     n1.events.append(SourceChosen(at=n1.now(), source="n2"))
-    life = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
-    assert [point.value for point in life.roles["n0"]][-1] == "leader"
-    assert [point.value for point in life.roles["n1"]] == ["follower"]
-    assert [point.value for point in life.logs["n1"]][-1] == (3, 1)
-    assert [point.value for point in life.sources["n1"]] == ["n0", "n2"]
+    timeline = cluster_timeline({node.name: node.events for node in (n0, n1, n2)})
+    assert [point.value for point in timeline.roles["n0"]][-1] == "leader"
+    assert [point.value for point in timeline.roles["n1"]] == ["follower"]
+    assert [point.value for point in timeline.logs["n1"]][-1] == (3, 1)
+    assert [point.value for point in timeline.sources["n1"]] == ["n0", "n2"]

@@ -29,7 +29,7 @@ from tests.checker.raft.lies import is_shared, omitted
 
 def stands_later(here: Moment) -> bool:
     """Return whether the node changes its role or restarts, at or after the moment ``here``."""
-    later = here.run.traces[here.node][here.place :]
+    later = here.run.traces[here.node][here.position :]
     return any(isinstance(event, RoleChanged | Booted) for event in later)
 
 

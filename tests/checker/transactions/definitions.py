@@ -50,11 +50,14 @@ def relations(history: History) -> Relations | None:
                 continue
             session[one, other] = first.process == second.process and one < other
             realtime[one, other] = first.completed < second.invoked or session[one, other]
-            for key, places in order.items():
-                written_one, written_other = _last(first, key, places), _last(second, key, places)
+            for key, positions in order.items():
+                written_one, written_other = (
+                    _last(first, key, positions),
+                    _last(second, key, positions),
+                )
                 if written_one is not None and written_other is not None:
                     # If the elements of two transactions interleave, ww edges go both ways.
-                    ww[one, other] |= _first(first, key, places) < written_other
+                    ww[one, other] |= _first(first, key, positions) < written_other
                 for seen, _ in _lengths(second, key):
                     wr[one, other] |= written_one is not None and seen == written_one + 1
                 for seen, is_external in _lengths(first, key):
@@ -127,20 +130,22 @@ def _orders(ops: list[Op]) -> dict[str, dict[Scalar, int]] | None:
     if any(set(longest.get(key, ())) != elements for key, elements in written.items()):
         return None
     return {
-        key: {element: place for place, element in enumerate(elements)}
+        key: {element: position for position, element in enumerate(elements)}
         for key, elements in longest.items()
     }
 
 
-def _first(op: Op, key: str, places: Mapping[Scalar, int]) -> int:
+def _first(op: Op, key: str, positions: Mapping[Scalar, int]) -> int:
     assert isinstance(op.call, Txn)
-    return min(places[m.element] for m in op.call.micro if isinstance(m, Append) and m.key == key)
+    return min(
+        positions[m.element] for m in op.call.micro if isinstance(m, Append) and m.key == key
+    )
 
 
-def _last(op: Op, key: str, places: Mapping[Scalar, int]) -> int | None:
+def _last(op: Op, key: str, positions: Mapping[Scalar, int]) -> int | None:
     assert isinstance(op.call, Txn)
     own = [m.element for m in op.call.micro if isinstance(m, Append) and m.key == key]
-    return places[own[-1]] if own else None
+    return positions[own[-1]] if own else None
 
 
 def _lengths(op: Op, key: str) -> list[tuple[int, bool]]:

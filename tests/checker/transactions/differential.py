@@ -78,7 +78,7 @@ _DEFINITIONS: dict[str, Callable[[History], bool | None]] = {
 }
 
 
-def judged(
+def checked(
     history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS
 ) -> TransactionResult:
     workload = "append" if lists else "wr"
@@ -94,17 +94,17 @@ def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
     counts: Counter[str] = Counter()
     for seed in seeds:
         rng = random.Random(seed)
-        history = _drawn(rng, lists=lists)
-        result = judged(history, lists=lists)
+        history = _sampled(rng, lists=lists)
+        result = checked(history, lists=lists)
         for model, holds in _truth(history, lists=lists).items():
             possible = model not in result.ruled_out
             what = "missed" if possible else "false alarm"
-            assert possible == holds, in_words(seed, model, what, history)
+            assert possible == holds, describe_case(seed, model, what, history)
             counts[f"{model}: {'holds' if holds else 'broken'}"] += 1
     return counts
 
 
-def _drawn(rng: random.Random, *, lists: bool) -> History:
+def _sampled(rng: random.Random, *, lists: bool) -> History:
     if rng.random() < 0.3:
         return any_history(rng, lists=lists)
     return small_history(rng, lists=lists, read_back=rng.random() < 0.7)
@@ -131,12 +131,12 @@ def at_every_level(seeds: range, *, lists: bool) -> Counter[str]:
             counts[f"{model}: {type(verdict).__name__}"] += 1
             if isinstance(verdict, Valid):
                 holds = truth.get(model, True) and broken.isdisjoint(implied_by(model))
-                assert holds, in_words(seed, model, "missed", history)
+                assert holds, describe_case(seed, model, "missed", history)
             elif model in broken:
-                assert not truth.get(model), in_words(seed, model, "false alarm", history)
+                assert not truth.get(model), describe_case(seed, model, "false alarm", history)
         model = rng.choice(list(IMPLIES))
         is_broken = isinstance(check(history, workload=workload, models=[model]), Invalid)
-        assert is_broken == (model in broken), in_words(seed, model, "initial state", history)
+        assert is_broken == (model in broken), describe_case(seed, model, "initial state", history)
     return counts
 
 
@@ -157,15 +157,15 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
             if model in kept:
                 counts[f"{model}: kept"] += 1
                 continue
-            result = judged(history, lists=lists, models=[model])
+            result = checked(history, lists=lists, models=[model])
             counts[f"{model}: broken"] += not holds
             if model in result.ruled_out:
-                assert not holds, in_words(seed, model, "false alarm", history)
+                assert not holds, describe_case(seed, model, "false alarm", history)
                 counts[f"{model}: seen"] += 1
             elif result.ambiguity:
                 counts["undecided"] += 1
             else:
-                assert holds, in_words(seed, model, "missed", history)
+                assert holds, describe_case(seed, model, "missed", history)
                 counts[f"{model}: kept"] += 1
                 kept |= implied_by(model)
     return counts
@@ -190,7 +190,7 @@ def against_definitions(seeds: range) -> Counter[str]:
     counts: Counter[str] = Counter()
     for seed in seeds:
         history = small_history(random.Random(seed), lists=True, read_back=True, unknown=0.0)
-        result = judged(history, lists=True, models=())
+        result = checked(history, lists=True, models=())
         if any(not finding.steps and finding.kind != "lost-update" for finding in result.findings):
             continue
         found = relations(history)
@@ -200,12 +200,12 @@ def against_definitions(seeds: range) -> Counter[str]:
         # At these levels, a lost update adds nothing to what the cycles say.
         out = frozenset(ruled_out_by(f.kind for f in result.findings if f.steps))
         for model, broken in broken_levels(found).items():
-            assert (model in out) == broken, in_words(seed, model, f"{broken=}", history)
+            assert (model in out) == broken, describe_case(seed, model, f"{broken=}", history)
             counts[model] += broken
     return counts
 
 
-def in_words(seed: int, model: str, what: str, history: History) -> str:
+def describe_case(seed: int, model: str, what: str, history: History) -> str:
     return "\n".join([f"seed {seed}, {model}: {what}", *map(describe_op, history.ops)])
 
 

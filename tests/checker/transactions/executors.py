@@ -197,16 +197,16 @@ def run(
     attempts = _attempts(rng, shape)
     system = database(rng, shape.lists)
     instants = sorted(
-        (instant, number, place)
+        (instant, number, position)
         for number, attempt in enumerate(attempts)
-        for place, instant in enumerate(attempt.instants)
+        for position, instant in enumerate(attempt.instants)
     )
-    for _, number, place in instants:
+    for _, number, position in instants:
         attempt = attempts[number]
-        if place == 0:
+        if position == 0:
             system.begin(attempt)
-        elif place <= len(attempt.micro):
-            system.step(attempt, attempt.micro[place - 1])
+        elif position <= len(attempt.micro):
+            system.step(attempt, attempt.micro[position - 1])
         else:
             system.commit(attempt)
     attempts.sort(key=lambda attempt: attempt.invoked)

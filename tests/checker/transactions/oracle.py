@@ -393,8 +393,8 @@ def _serial(
 ) -> bool:
     if len(done) == len(ops):
         return True
-    place = done, tuple(sorted(state.items()))
-    if place in dead:
+    configuration = done, tuple(sorted(state.items()))
+    if configuration in dead:
         return False
     left = [op for op in ops if op.index not in done]
     for op in left:
@@ -403,7 +403,7 @@ def _serial(
         after = _executed(op, state)
         if after is not None and _serial(ops, done | {op.index}, after, order, dead):
             return True
-    dead.add(place)
+    dead.add(configuration)
     return False
 
 
@@ -430,8 +430,8 @@ def _snapshots(
     """
     if len(done) == len(ops):
         return True
-    place = tuple(sorted(running.items())), tuple(sorted(state.items())), done
-    if place in dead:
+    configuration = tuple(sorted(running.items())), tuple(sorted(state.items())), done
+    if configuration in dead:
         return False
     by_index = {op.index: op for op in ops}
     for op in ops:
@@ -453,7 +453,7 @@ def _snapshots(
             after = _installed(op, state)
             if _snapshots(ops, rest, after, done | {op.index}, order=order, dead=dead):
                 return True
-    dead.add(place)
+    dead.add(configuration)
     return False
 
 

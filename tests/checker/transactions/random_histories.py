@@ -147,24 +147,24 @@ def _renamed(op: Op, renamed: Callable[[Value], Value]) -> Op:
 def _altered(history: History, rng: random.Random) -> History:
     """Give one random read a random answer, made of values that were written to its key."""
     reads = [
-        (op, place)
+        (op, position)
         for op in history.ops
         if isinstance(op.outcome, Ok)
-        for place in range(len(op.outcome.values))
+        for position in range(len(op.outcome.values))
     ]
     if not reads:
         return history
-    chosen, place = rng.choice(reads)
+    chosen, position = rng.choice(reads)
     assert isinstance(chosen.outcome, Ok)
     values = list(chosen.outcome.values)
-    values[place] = _another(history, chosen, place, rng)
+    values[position] = _another(history, chosen, position, rng)
     changed = replace(chosen, outcome=Ok(*values))
     return History.of(changed if op is chosen else op for op in history.ops)
 
 
-def _another(history: History, op: Op, place: int, rng: random.Random) -> Value:
+def _another(history: History, op: Op, position: int, rng: random.Random) -> Value:
     assert isinstance(op.call, Txn)
-    key = [micro.key for micro in op.call.micro if isinstance(micro, Read)][place]
+    key = [micro.key for micro in op.call.micro if isinstance(micro, Read)][position]
     written = [
         micro
         for each in history.ops

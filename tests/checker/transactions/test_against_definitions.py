@@ -20,27 +20,27 @@ LEVELS = (
 )
 
 
-def test_lists_are_judged_as_brute_force_judges_them(depth: int) -> None:
+def test_lists_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=True)
     assert counts["serializable: broken"] > 30 * depth
     assert counts["snapshot-isolation: broken"] > 30 * depth
     assert counts["strict-serializable: holds"] > 90 * depth
 
 
-def test_registers_are_judged_as_brute_force_judges_them(depth: int) -> None:
+def test_registers_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 15 * depth for level in ("read-atomic", "serializable"))
     assert counts["strict-serializable: holds"] > 90 * depth
 
 
 @pytest.mark.parametrize("lists", [True, False])
-def test_every_level_asked_for_alone_is_judged_rightly(lists: bool, depth: int) -> None:
+def test_every_level_requested_alone_is_checked_rightly(lists: bool, depth: int) -> None:
     counts = at_every_level(range(8 * depth), lists=lists)
     assert counts["strict-serializable: Invalid"]
     assert counts["consistent-view: Valid"]
 
 
-def test_clocks_tell_what_each_transaction_knew(
+def test_clocks_show_what_each_transaction_knew(
     monkeypatch: pytest.MonkeyPatch, depth: int
 ) -> None:
     # Use vector clocks even for small histories.
@@ -59,7 +59,7 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
     assert counts["serializable: kept"] > 15 * depth
 
 
-def test_five_appends_of_one_value_are_told_apart() -> None:
+def test_five_appends_of_one_value_are_distinguished() -> None:
     assert not with_repeated_values(range(1266, 1267), lists=True)["undecided"]
 
 
@@ -68,7 +68,7 @@ def test_a_read_may_see_an_own_write_that_is_not_the_latest() -> None:
     assert counts["strong-session-read-committed: kept"]
 
 
-def test_every_level_is_judged_as_its_formula_says(depth: int) -> None:
+def test_every_level_is_checked_as_its_formula_says(depth: int) -> None:
     counts = against_definitions(range(400 * depth))
     assert counts["histories"] > 200 * depth
     assert all(counts[level] > 0 for level in LEVELS if level != "read-uncommitted"), counts

@@ -22,7 +22,7 @@ from tests.processes import python
 
 @pytest.mark.deep
 @pytest.mark.parametrize("lists", [True, False])
-def test_compiled_and_plain_jit_functions_judge_alike(
+def test_compiled_and_plain_jit_functions_check_alike(
     lists: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
@@ -43,7 +43,7 @@ def test_compiled_and_plain_jit_functions_judge_alike(
         )
 
 
-def test_a_small_history_is_judged_without_loading_the_compiler() -> None:
+def test_a_small_history_is_checked_without_loading_the_compiler() -> None:
     program = (
         "import sys\n"
         "from hearsay.checker.transactions.check import check\n"

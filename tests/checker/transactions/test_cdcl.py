@@ -15,24 +15,24 @@ def is_solved(forbidden: list[set[int]]) -> bool:
     """Return whether the search finds literals that include none of the ``forbidden`` sets."""
     clauses = CdclSolver()
     literals = [clauses.new_literal() for _ in range(STATEMENTS)]
-    told: list[int] = []
+    asserted: list[int] = []
     assignments: list[set[int]] = []
 
     def impose(literal: int) -> list[int]:
-        told.append(literal)
-        return next((sorted(each) for each in forbidden if each <= set(told)), [])
+        asserted.append(literal)
+        return next((sorted(each) for each in forbidden if each <= set(asserted)), [])
 
     while True:
         if conflict := clauses.propagate(impose):
-            assert set(told) not in assignments
-            assignments.append(set(told))
+            assert set(asserted) not in assignments
+            assignments.append(set(asserted))
             if not clauses.learn(conflict):
                 return False
-            told[:] = [each for each in told if clauses.is_true[each]]
+            asserted[:] = [each for each in asserted if clauses.is_true[each]]
         elif free := [each for each in literals if not any(clauses.is_true[each : each + 2])]:
             clauses.decide(free[0])
         else:
-            assert len(told) == STATEMENTS
+            assert len(asserted) == STATEMENTS
             return True
 
 

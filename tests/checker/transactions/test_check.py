@@ -366,7 +366,7 @@ def test_one_reader_may_close_a_cycle_of_writers_and_two_may_not() -> None:
     assert isinstance(fork, Valid)
 
 
-def test_of_a_long_list_the_place_that_matters_is_shown() -> None:
+def test_of_a_long_list_the_position_that_matters_is_shown() -> None:
     elements = ", ".join(map(str, range(1, 41)))
     text = "\n".join(f"0: append x {n} [{2 * n}, {2 * n + 1}]" for n in range(1, 41))
     early = ", ".join(map(str, range(1, 20)))

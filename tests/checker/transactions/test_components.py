@@ -72,7 +72,7 @@ def test_missed_writes_that_are_never_apart_are_no_violation_of_snapshots() -> N
     assert set(names) == {"G2-item", "G-update"}
 
 
-def test_the_kinds_of_a_dense_component_are_told_apart() -> None:
+def test_the_kinds_of_a_dense_component_are_distinguished() -> None:
     chance = np.random.default_rng(7)
     size = 3_000
     order = [(t, t + 1, WW) for t in range(size - 1)]

@@ -13,7 +13,7 @@ from hearsay.checker.transactions.check import analyze
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.txn_columns import to_txn_columns
-from tests.checker.transactions.differential import judged
+from tests.checker.transactions.differential import checked
 from tests.checker.transactions.executors import (
     Database,
     Losing,
@@ -55,7 +55,7 @@ def test_a_database_keeps_what_it_promises_and_no_more(
     out: Counter[str] = Counter()
     for seed in SEEDS[:4]:
         shape = replace(SHAPE, lists=lists, read_back=lists)
-        result = judged(run(database, random.Random(seed), shape), lists=lists)
+        result = checked(run(database, random.Random(seed), shape), lists=lists)
         out.update(result.ruled_out)
     if kept is not None:
         assert out[kept] == 0
@@ -71,7 +71,7 @@ def test_a_database_keeps_what_it_promises_and_no_more(
         (ReadCommitted, "strong-read-committed"),
     ],
 )
-def test_true_assumptions_about_registers_accuse_nobody_wrongly(
+def test_true_assumptions_about_registers_blame_nobody_wrongly(
     database: type[Database], kept: str
 ) -> None:
     shape = replace(SHAPE, lists=False, read_back=False, keys=3)
@@ -100,7 +100,7 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
 
 def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
     found = [
-        judged(run(Losing, random.Random(seed), SHAPE), lists=True).ruled_out for seed in SEEDS
+        checked(run(Losing, random.Random(seed), SHAPE), lists=True).ruled_out for seed in SEEDS
     ]
     assert sum("strict-serializable" in out for out in found) > len(SEEDS) // 2
 
@@ -121,5 +121,5 @@ def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
     ],
 )
 def test_a_database_shows_the_anomaly_it_was_made_with(database: type[Database], kind: str) -> None:
-    runs = (judged(run(database, random.Random(seed), SHAPE), lists=True) for seed in SEEDS)
+    runs = (checked(run(database, random.Random(seed), SHAPE), lists=True) for seed in SEEDS)
     assert any(finding.kind == kind for each in runs for finding in each.findings)

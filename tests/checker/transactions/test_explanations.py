@@ -44,7 +44,7 @@ def test_cycle_leaves_out_what_a_process_did_in_between(model: str) -> None:
     )
 
 
-def test_a_cycle_that_breaks_several_rules_is_told_once() -> None:
+def test_a_cycle_that_breaks_several_rules_is_reported_once() -> None:
     (anomaly,) = anomalies(TORN, "serializable")
     assert anomaly.kind == "G-single"
     assert anomaly.explanation == (
@@ -81,7 +81,7 @@ def test_a_proof_that_nobody_could_follow_is_looked_for_again_further_around() -
         ),
     ],
 )
-def test_the_order_of_two_writes_is_said_to_be_read_or_assumed(text: str, reason: str) -> None:
+def test_the_order_of_two_writes_is_claimed_to_be_read_or_assumed(text: str, reason: str) -> None:
     assumed = KeyAssumptions(sequential_keys=True)
     verdict = check(parse_history(text), workload="wr", models=["serializable"], assumed=assumed)
     assert isinstance(verdict, Invalid)

@@ -25,7 +25,7 @@ CROSSED = (
 )
 
 
-def judged(
+def checked(
     txns: str,
     model: str,
     *,
@@ -78,12 +78,12 @@ def judged(
     ],
 )
 def test_a_history_breaks_one_level_and_keeps_another(txns: str, broken: str, kept: str) -> None:
-    assert isinstance(judged(txns, broken), Invalid)
-    assert isinstance(judged(txns, kept), Valid)
+    assert isinstance(checked(txns, broken), Invalid)
+    assert isinstance(checked(txns, kept), Valid)
 
 
 def test_each_order_of_two_unread_appends_is_refuted() -> None:
-    verdict = judged(UNREAD, "consistent-view")
+    verdict = checked(UNREAD, "consistent-view")
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].details[2:4] == (
         "If T1 wrote before T2: T2 missed what T1 wrote to x and T2 came after what T1 wrote to x",
@@ -95,17 +95,17 @@ def test_an_order_of_writes_that_differs_from_that_of_the_answers_is_found() -> 
     txns = f"{UNREAD.replace('read y; append x 1 } -> nil', 'append x 1 }')} / "
     txns += "append p 1 } / append q 1 } / read p; read q } -> [1] | nil / "
     txns += "read p; read q } -> nil | [1]"
-    assert isinstance(judged(txns, "consistent-view"), Valid)
+    assert isinstance(checked(txns, "consistent-view"), Valid)
 
 
 @pytest.mark.parametrize("seen", ["[1, 3, 2]", "[1, 3]"])
 def test_a_cycle_of_writes_counts_if_it_needs_no_unknown_outcome(seen: str) -> None:
     txns = f"append x 1; append y 1 }} / append x 2; append y 2 }} / append x 3 {UNKNOWN} / "
-    assert isinstance(judged(f"{txns}read x; read y }} -> {seen} | [2, 1]", "PL-1"), Invalid)
+    assert isinstance(checked(f"{txns}read x; read y }} -> {seen} | [2, 1]", "PL-1"), Invalid)
 
 
 def test_a_fuzzy_read_misses_no_own_write() -> None:
-    assert not isinstance(judged(FUZZY, "read-your-writes"), Invalid)
+    assert not isinstance(checked(FUZZY, "read-your-writes"), Invalid)
 
 
 @pytest.mark.parametrize(
@@ -119,13 +119,13 @@ def test_a_fuzzy_read_misses_no_own_write() -> None:
     ],
 )
 def test_a_session_never_goes_back_to_an_older_value(txns: str, model: str) -> None:
-    assert isinstance(judged(txns, model, is_session=True, initial=0), Invalid)
-    assert isinstance(judged(txns, model, initial=0), Valid)
+    assert isinstance(checked(txns, model, is_session=True, initial=0), Invalid)
+    assert isinstance(checked(txns, model, initial=0), Valid)
 
 
 def test_the_initial_value_may_be_written_again() -> None:
     txns = "read x; write x 1 } -> 0 / write x 0 } / read x } -> 0"
-    assert isinstance(judged(txns, "strict-serializable", is_session=True, initial=0), Valid)
+    assert isinstance(checked(txns, "strict-serializable", is_session=True, initial=0), Valid)
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def test_the_initial_value_may_be_written_again() -> None:
 )
 def test_no_read_comes_before_the_initial_state(txns: str, initial: Value) -> None:
     for model in IMPLIES:
-        assert isinstance(judged(txns, model, initial=initial), Invalid), model
+        assert isinstance(checked(txns, model, initial=initial), Invalid), model
 
 
 @pytest.mark.parametrize("model", ["serializable", "consistent-view"])
@@ -145,7 +145,7 @@ def test_the_verdict_stands_if_there_is_no_time_to_shrink_the_evidence(model: st
     txns = "write x 1; write y 1 } / write x 2; write y 2 } / read x; read y } -> 1 | 2"
     txns += " / write z 1 }"
     for budget, shown in ((Budget(), 3), (Budget(on_violation=no_time), 4)):
-        verdict = judged(txns, model, budget=budget)
+        verdict = checked(txns, model, budget=budget)
         assert isinstance(verdict, Invalid)
         assert len(verdict.anomalies[0].evidence) == shown
-    assert isinstance(judged(txns, model, budget=Budget(deadline=no_time())), Inconclusive)
+    assert isinstance(checked(txns, model, budget=Budget(deadline=no_time())), Inconclusive)

@@ -49,11 +49,11 @@ def polygraph(history: History, *, sessions: bool, is_snapshot: bool) -> Polygra
     )
 
 
-@pytest.mark.parametrize("patience", [0, inf], ids=["deducing", "only learning"])
-def test_hidden_orders_are_judged_as_brute_force_judges_them(
-    patience: float, monkeypatch: pytest.MonkeyPatch, depth: int
+@pytest.mark.parametrize("limit", [0, inf], ids=["deducing", "only learning"])
+def test_hidden_orders_are_checked_as_brute_force_checks_them(
+    limit: float, monkeypatch: pytest.MonkeyPatch, depth: int
 ) -> None:
-    monkeypatch.setattr(solve, "_CONFLICTS_PER_TXN", patience)
+    monkeypatch.setattr(solve, "_CONFLICTS_PER_TXN", limit)
     answers: Counter[bool] = Counter()
     for seed in range(36 * depth):
         database = (SnapshotIsolated, ReadCommitted, Stale)[seed % 3]

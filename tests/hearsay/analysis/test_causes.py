@@ -44,7 +44,7 @@ def diagnosed(verdict: Verdict, history: History) -> Anomaly:
 
 
 @pytest.mark.parametrize(
-    ("began_ms", "said"),
+    ("began_ms", "message"),
     [
         (
             2_130,
@@ -55,9 +55,11 @@ def diagnosed(verdict: Verdict, history: History) -> Anomaly:
         (9_000, "no fault had begun by then"),
     ],
 )
-def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(began_ms: int, said: str) -> None:
+def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
+    began_ms: int, message: str
+) -> None:
     history = replace(STALE, faults=(kill(began_ms),))
-    assert diagnosed(check(history, CasRegister()), history).diagnosis == said
+    assert diagnosed(check(history, CasRegister()), history).diagnosis == message
 
 
 @pytest.mark.parametrize(
@@ -97,7 +99,7 @@ def message(at_s: int, body: str, *, arrives: bool = False, to: str = "n3") -> R
 
 
 @pytest.mark.parametrize(
-    ("messages", "said"),
+    ("messages", "message"),
     [
         (
             [message(2, "[37]"), message(3, '["37"]'), message(4, "[37]", arrives=True, to="n2")],
@@ -116,12 +118,12 @@ def message(at_s: int, body: str, *, arrives: bool = False, to: str = "n3") -> R
     ],
 )
 def test_a_lost_element_is_followed_through_the_messages(
-    messages: list[RecordedMessage], said: str
+    messages: list[RecordedMessage], message: str
 ) -> None:
     history = parse_history("0 at n1: add s 37 [1.0 s, 1.1 s]\n1 at n3: read s -> [] [9 s, 10 s]")
     lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
     assert lost is not None
-    assert diagnose_by_messages(history, lost, messages).description == said
+    assert diagnose_by_messages(history, lost, messages).description == message
 
 
 def test_the_earliest_of_many_violations_is_shown() -> None:

@@ -64,12 +64,12 @@ def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> Non
     assert warnings_of(stored(tmp_path, rate_hz=24)) == []
 
 
-def test_a_missed_rate_is_told(tmp_path: Path) -> None:
+def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
     (warning,) = warnings_of(stored(tmp_path, rate_hz=100))
     assert "clients made 20 calls a second while no fault was active, not 100" in warning
 
 
-def test_a_node_that_answered_nothing_is_told(tmp_path: Path) -> None:
+def test_a_node_that_answered_nothing_is_reported(tmp_path: Path) -> None:
     assert warnings_of(stored(tmp_path, fails=lambda _, node: node == 2)) == [
         "n2 answered nothing: none of its 100 calls succeeded (most often: not now)"
     ]
@@ -79,7 +79,7 @@ def test_a_node_that_answered_nothing_is_told(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("until", [7.9, 9])
-def test_a_standstill_during_the_faults_is_told_wherever_the_verdict_is(
+def test_a_standstill_during_the_faults_is_reported_wherever_the_verdict_is(
     tmp_path: Path, until: float
 ) -> None:
     run = stored(tmp_path, fails=lambda at, _: 5 <= at < until)

@@ -79,14 +79,14 @@ def test_a_deposed_leader_is_called_so() -> None:
     )
 
 
-def test_a_node_that_learned_the_write_too_late_is_accused() -> None:
+def test_a_node_that_learned_the_write_too_late_is_blamed() -> None:
     assert diagnosis([applied(15, 1), applied(44, 2)]) == (
         "process 1's read of 1 was answered by n1, a follower, which had not applied "
         "process 0's write of 2 (entry 2) when asked"
     )
 
 
-def test_a_node_that_knew_the_write_is_named_but_not_accused() -> None:
+def test_a_node_that_knew_the_write_is_named_but_not_blamed() -> None:
     message = "process 1's read of 1 was answered by n1, a follower"
     assert diagnosis([applied(15, 1), applied(35, 2)]) == message
 
@@ -106,14 +106,14 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     )
 
 
-def test_a_node_without_a_trace_is_not_accused() -> None:
+def test_a_node_without_a_trace_is_not_blamed() -> None:
     message = "process 1's read of 1 was answered by n1"
     assert (
         TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).diagnose(STALE).description == message
     )
 
 
-def test_without_a_client_log_nobody_is_accused() -> None:
+def test_without_a_client_log_nobody_is_blamed() -> None:
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1)]}
     assert TraceDiagnoser(HISTORY, traces, WRITES, {}).diagnose(STALE).description == ""
 
@@ -279,8 +279,8 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         and f"n0 answered process 0's write of 2 {why} ({kind}, event {began} to event {ended}),"
         " and n1 answered process 1's read of 1"
     )
-    vain = replace(fault, effect=False)
-    assert not diagnose_by_faults(History.of(ops, [vain]), STALE).description
+    ineffective = replace(fault, effect=False)
+    assert not diagnose_by_faults(History.of(ops, [ineffective]), STALE).description
 
 
 @pytest.mark.parametrize(
@@ -336,7 +336,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
 
 
 @pytest.mark.parametrize(
-    ("bug", "seed", "time_s", "said"),
+    ("bug", "seed", "time_s", "message"),
     deep_after(
         1,
         [
@@ -346,14 +346,14 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     ),
 )
 def test_planted_bugs_are_diagnosed(
-    tmp_path: Path, bug: str, seed: int, time_s: float, said: str
+    tmp_path: Path, bug: str, seed: int, time_s: float, message: str
 ) -> None:
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
     task = Task(number=0, live=False, seed=seed, given_options=given)
     store = RunStore(tmp_path)
     done = simulator_for(task).run(task, store, check_seconds=60)
     assert isinstance(done.overall, Invalid)
-    assert any(said in anomaly.diagnosis for anomaly in done.overall.anomalies)
+    assert any(message in anomaly.diagnosis for anomaly in done.overall.anomalies)
 
 
 @pytest.mark.parametrize(

@@ -24,11 +24,11 @@ from hearsay.report.page import verdict_note
 from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.runs.workload_file import workload_of
-from tests.hearsay.memory_cluster import Manners, run_in_memory
+from tests.hearsay.memory_cluster import Behaviour, run_in_memory
 from tests.sampling import deep_after
 
 
-def judged(history: History, workload: str, *options: str, level: str = "") -> Verdict:
+def checked(history: History, workload: str, *options: str, level: str = "") -> Verdict:
     levels = (level,) if level else ()
     requested = CheckOptions(workload=workload, options=options, consistency_models=levels)
     return run_checker(check_spec_of(requested).checkers[0], history, Budget())
@@ -40,7 +40,7 @@ def of_file(folder: Path, workload: str, *entries: str, options: tuple[str, ...]
     line = "{{:process {} :type :{} :f :{} :value {}}}\n"
     path.write_text("".join(line.format(*entry.split(" ", 3)) for entry in entries))
     codec = check_spec_of(CheckOptions(workload=workload)).codec
-    return judged(read_history(path, codec).history, workload, *options)
+    return checked(read_history(path, codec).history, workload, *options)
 
 
 def loss_of(verdict: Verdict) -> str | None:
@@ -88,8 +88,8 @@ def test_overlapping_final_reads_do_not_excuse_each_other(
 )
 def test_duplicates_may_be_allowed(workload: str, options: tuple[str, ...]) -> None:
     history = parse_history("0: add s 1 [0, 1]\n0: read s -> [1, 1] [2, 3]")
-    assert isinstance(judged(history, workload, *options, "duplicates=allowed"), Valid)
-    assert isinstance(judged(history, workload, *options, "duplicates=forbidden"), Invalid)
+    assert isinstance(checked(history, workload, *options, "duplicates=allowed"), Valid)
+    assert isinstance(checked(history, workload, *options, "duplicates=forbidden"), Invalid)
 
 
 SENT = (
@@ -99,7 +99,7 @@ SENT = (
 )
 
 
-def in_vain(process: int) -> tuple[str, str]:
+def unanswered(process: int) -> tuple[str, str]:
     return f"{process} invoke poll [[:poll]]", f"{process} ok poll [[:poll {{}}]]"
 
 
@@ -107,12 +107,12 @@ def in_vain(process: int) -> tuple[str, str]:
     ("then", "is_lost"),
     [
         ((), False),
-        (in_vain(1), True),
-        (in_vain(2), False),
-        (("2 invoke assign [:a]", "2 ok assign [:a]", *in_vain(2)), True),
-        (("2 invoke subscribe [:a]", "2 ok subscribe [:a]", *in_vain(2)), True),
-        (("1 invoke assign [:b]", "1 ok assign [:b]", *in_vain(1)), False),
-        ((*in_vain(1), "0 invoke send [[:send :a 3]]"), False),
+        (unanswered(1), True),
+        (unanswered(2), False),
+        (("2 invoke assign [:a]", "2 ok assign [:a]", *unanswered(2)), True),
+        (("2 invoke subscribe [:a]", "2 ok subscribe [:a]", *unanswered(2)), True),
+        (("1 invoke assign [:b]", "1 ok assign [:b]", *unanswered(1)), False),
+        ((*unanswered(1), "0 invoke send [[:send :a 3]]"), False),
     ],
 )
 def test_a_message_is_lost_if_a_consumer_of_its_log_gets_nothing_at_the_end(
@@ -150,9 +150,9 @@ def test_final_reads_of_a_register_agree_and_show_the_later_write(
 ) -> None:
     reads = [f"{5 + at}: txn {{ read x }} -> {v} [8, 9]" for at, v in enumerate(finals.split())]
     history = parse_history("\n".join((writes, *reads)))
-    assert isinstance(judged(history, "wr", level=level), Valid)
+    assert isinstance(checked(history, "wr", level=level), Valid)
     ended = History(history.ops, last_reads_from=history.ops[-1].invoked)
-    verdict = judged(ended, "wr", level=level)
+    verdict = checked(ended, "wr", level=level)
     assert isinstance(verdict, Invalid if kind else Valid)
     assert isinstance(verdict, Valid) or verdict.anomalies[0].kind == kind
 
@@ -162,9 +162,9 @@ def test_a_marked_final_read_shows_a_loss_at_a_level_without_real_time() -> None
         "0: txn { append x 1 } [0, 1]\n0: txn { append x 2 } [2, 3]\n"
         "1: txn { read x } -> [1] [4, 5]"
     )
-    assert loss_of(judged(history, "append", level="serializable")) is None
+    assert loss_of(checked(history, "append", level="serializable")) is None
     marked = History((*history.ops[:2], replace_fields(history.ops[2], final=True)))
-    verdict = judged(marked, "append", level="serializable")
+    verdict = checked(marked, "append", level="serializable")
     assert loss_of(verdict) == "1 of 2 acknowledged appends lost"
 
 
@@ -189,11 +189,11 @@ def test_nothing_is_read_before_its_write_or_from_a_failed_or_missing_one(worklo
     write, read = WRITE_AND_READ[workload]
     reads = f"1: {read} [2, 3]\n2: {read} [2, 7]\n"
     right = parse_history(f"0: {write}: unknown [0, ?]\n{reads}")
-    assert isinstance(judged(right, workload), Valid)
+    assert isinstance(checked(right, workload), Valid)
     wrong = [f"{reads}0: {write}: unknown [4, ?]", f"0: {write}: failed [0, 1]\n{reads}"]
     # Elle's test of monotonic keys reads counters that the history never changes.
     for text in wrong if workload == "monotonic" else (*wrong, reads):
-        assert isinstance(judged(parse_history(text), workload), Invalid), text
+        assert isinstance(checked(parse_history(text), workload), Invalid), text
 
 
 def test_the_subkeys_of_a_sequential_file_come_from_the_write_of_their_key(tmp_path: Path) -> None:
@@ -246,7 +246,7 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str
 ) -> None:
     options = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
-    history = pair_events(run_in_memory(options, Manners()))
+    history = pair_events(run_in_memory(options, Behaviour()))
     checker = checkers_of(options, workload_of(options))[0]
     assert "without a final read" not in verdict_message(run_checker(checker, history, Budget()))
     nothing = () if workload in LOGS else None
@@ -270,7 +270,7 @@ def test_a_counter_is_counted_from_its_initial_value(read: int, expected: type) 
     text = f"0: increment c 1 [1, 2]\n0: increment c 1 [3, 4]\n1: read c -> {read} [5, 6]\n"
     history = parse_history(f"{text}2: read c -> {read} [5, 6]")
     begun = with_initial_state(History(history.ops, (), Nanos(5)), 5, ("increment", "read"))
-    assert isinstance(judged(begun, "monotonic"), expected)
+    assert isinstance(checked(begun, "monotonic"), expected)
 
 
 def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> None:
@@ -278,7 +278,7 @@ def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> 
         "0: write x 1 [0, 1]\n0: write y 1 [2, 3]\n0: write z 1: failed [4, 5]\n"
         "0: read x -> 1 [6, 7]\n0: read y: failed [8, 9]"
     )
-    verdict = judged(History(history.ops, (), Nanos(6)), "register")
+    verdict = checked(History(history.ops, (), Nanos(6)), "register")
     assert isinstance(verdict, Valid)
     assert verdict.note.endswith("left out: 1 written key without a final read")
 
@@ -290,4 +290,4 @@ def test_an_export_marks_the_final_reads_so_that_none_excuses_another(tmp_path: 
     path = tmp_path / "history.edn"
     path.write_text("\n".join(jepsen_edn(History(history.ops, (), Nanos(4)))))
     codec = check_spec_of(CheckOptions(workload="broadcast")).codec
-    assert loss_of(judged(read_history(path, codec).history, "broadcast")) == ONE_LOST
+    assert loss_of(checked(read_history(path, codec).history, "broadcast")) == ONE_LOST

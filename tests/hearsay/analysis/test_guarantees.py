@@ -27,7 +27,7 @@ STALE = """
 """
 
 
-def said(tmp_path: Path, command: str, name: str, text: str, options: str = "") -> list[str]:
+def output_of(tmp_path: Path, command: str, name: str, text: str, options: str = "") -> list[str]:
     (tmp_path / name).write_text(text)
     done = hearsay_here(command, name, *options.split(), cwd=tmp_path)
     assert done.returncode == 0, done
@@ -50,25 +50,25 @@ def test_every_stock_checker_says_what_it_guarantees() -> None:
     ],
 )
 def test_the_line_names_the_condition(tmp_path: Path, options: str, holds: str) -> None:
-    first, *_ = said(tmp_path, "check", "h.txt", REGISTER, options)
+    first, *_ = output_of(tmp_path, "check", "h.txt", REGISTER, options)
     assert first == f"Valid: {holds} (1 answer checked)."
 
 
 def test_the_engine_belongs_to_explain_and_json(tmp_path: Path) -> None:
-    assert "(by " not in "".join(said(tmp_path, "check", "h.txt", REGISTER))
-    assert "(by " in said(tmp_path, "explain", "h.txt", REGISTER)[1]
-    assert "(by " in "".join(said(tmp_path, "check", "h.txt", REGISTER, "--json"))
+    assert "(by " not in "".join(output_of(tmp_path, "check", "h.txt", REGISTER))
+    assert "(by " in output_of(tmp_path, "explain", "h.txt", REGISTER)[1]
+    assert "(by " in "".join(output_of(tmp_path, "check", "h.txt", REGISTER, "--json"))
 
 
 def test_other_levels_belong_to_explain(tmp_path: Path) -> None:
     options = "--workload append --consistency-model serializable"
-    checked = said(tmp_path, "check", "h.edn", STALE, options)
+    checked = output_of(tmp_path, "check", "h.edn", STALE, options)
     assert checked[0] == "Valid: the history is serializable (2 reads checked)."
     assert "satisfy" not in "".join(checked)
-    assert "it may still satisfy" in said(tmp_path, "explain", "h.edn", STALE, options)[1]
+    assert "it may still satisfy" in output_of(tmp_path, "explain", "h.edn", STALE, options)[1]
 
 
-def test_what_was_left_out_is_told_below_and_counted_once(tmp_path: Path) -> None:
+def test_what_was_left_out_is_reported_below_and_counted_once(tmp_path: Path) -> None:
     def is_quiet(_: object) -> Iterator[hearsay.Anomaly]:
         yield from ()
 
@@ -104,7 +104,7 @@ PUT, TAKE = ("enqueue", "1", "1"), ("dequeue", "nil", "1")
         ("total-queue", in_turn(PUT, TAKE), []),
     ],
 )
-def test_flaws_that_break_no_rule_are_told_below_and_stored(
+def test_flaws_that_break_no_rule_are_reported_below_and_stored(
     tmp_path: Path, workload: str, text: str, below: list[str]
 ) -> None:
     (path := tmp_path / "h.edn").write_text(text)
@@ -115,9 +115,9 @@ def test_flaws_that_break_no_rule_are_told_below_and_stored(
     assert read_verdicts(tmp_path / "verdict.json") == verdict.verdicts
 
 
-def test_what_nobody_read_is_not_said_to_be_safe(tmp_path: Path) -> None:
+def test_what_nobody_read_is_not_claimed_to_be_safe(tmp_path: Path) -> None:
     text = in_turn(ADD, SEE, ("add", "2", "2"))
-    assert said(tmp_path, "check", "h.edn", text, "--workload broadcast")[:2] == [
+    assert output_of(tmp_path, "check", "h.edn", text, "--workload broadcast")[:2] == [
         "Valid: no element was found lost or invented (1 element checked).",
         "  left out: 1 element added after the last read began",
     ]

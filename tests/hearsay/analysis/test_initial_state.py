@@ -59,7 +59,7 @@ def test_the_initial_value_does_not_come_back(condition: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked", "initial", "first", "right", "wrong"),
+    ("requested", "initial", "first", "right", "wrong"),
     [
         ("counter", "5", "increment x 1", "read x -> 6", "read x -> 1"),
         ("list-append", "[5]", "append x 1", "read x -> [5, 1]", "read x -> [1, 5]"),
@@ -70,9 +70,9 @@ def test_the_initial_value_does_not_come_back(condition: str) -> None:
     ],
 )
 def test_no_sequential_order_puts_anything_before_the_initial_state(
-    asked: str, initial: str, first: str, right: str, wrong: str
+    requested: str, initial: str, first: str, right: str, wrong: str
 ) -> None:
-    options = {"model": asked, "initial": initial, "consistency_models": ("sequential",)}
+    options = {"model": requested, "initial": initial, "consistency_models": ("sequential",)}
     assert isinstance(verdict_of(serial(f"0: {first}", f"0: {right}"), **options), Valid)
     assert isinstance(verdict_of(serial(f"0: {first}", f"0: {wrong}"), **options), Invalid)
 
@@ -140,7 +140,9 @@ def begun_as(model: Model[Any], history: History) -> Model[Any]:
 
 
 @pytest.mark.parametrize("name", BEGINNINGS)
-def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, histories: int) -> None:
+def test_an_unknown_initial_state_is_checked_like_trying_them_all(
+    name: str, histories: int
+) -> None:
     model, rng = MODELS[name](None), random.Random(f"unknown {name}")
     functions = CODECS[name].vocabulary.functions | CODECS[name].vocabulary.steps
     sequential = WeakerChecker(model, Condition.SEQUENTIAL)
@@ -185,7 +187,7 @@ def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, historie
         ("causal", ("read x -> 7", "write x 1"), "read x -> 1", "read x -> 7"),
     ],
 )
-def test_an_unknown_beginning_excuses_no_loss(
+def test_an_unknown_initial_state_excuses_no_loss(
     workload: str, first: tuple[str, ...], right: str, wrong: str
 ) -> None:
     for last, expected in ((right, Valid), (wrong, Invalid)):
@@ -198,7 +200,7 @@ def test_a_value_from_outside_a_partial_history_need_not_be_the_initial_one() ->
     assert isinstance(verdict_of(history, workload="rw-register", initial="unknown"), Valid)
 
 
-def test_a_queue_that_a_strange_beginning_would_explain_is_undecided() -> None:
+def test_a_queue_that_a_strange_initial_state_would_explain_is_undecided() -> None:
     history = serial("0: enqueue x 1", "0: enqueue x 2", "0: dequeue x -> 2")
     verdict = verdict_of(history, model="queue", initial="unknown")
     assert isinstance(verdict, Inconclusive)

@@ -60,7 +60,7 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
 
 
 @pytest.mark.parametrize(
-    ("method", "said"),
+    ("method", "message"),
     [
         (
             "def diagnose(self, anomaly): return Diagnosis(f'{self.directory.name} was tired')",
@@ -74,11 +74,11 @@ def stored(folder: Path, method: str, inspector: str = '"logs.py:Logs"') -> RunD
         ("def warnings(self): return ['n1 wrote no log']", "n1 wrote no log"),
     ],
 )
-def test_inspector_is_heard_without_its_system(tmp_path: Path, method: str, said: str) -> None:
+def test_inspector_is_heard_without_its_system(tmp_path: Path, method: str, message: str) -> None:
     run = stored(tmp_path, method)
     assert hearsay_here("check", run.path, cwd=tmp_path).returncode == 1
-    assert said in run.verdict.read_text()
-    assert said in run.report.read_text()
+    assert message in run.verdict.read_text()
+    assert message in run.report.read_text()
 
 
 @pytest.mark.parametrize(
@@ -98,15 +98,15 @@ def test_mistake_is_bad_input_with_its_line(tmp_path: Path, method: str) -> None
 
 
 @pytest.mark.parametrize(
-    ("inspector", "said"),
+    ("inspector", "message"),
     [
         ('"logs.py:Lags"', "has no 'Lags'"),
         ('"logs.py:Diagnosis"', "does not inherit from Inspector"),
         ("System", "must be a text"),
     ],
 )
-def test_wrong_name_is_refused_before_the_run(tmp_path: Path, inspector: str, said: str) -> None:
-    with pytest.raises(BadInput, match=said):
+def test_wrong_name_is_refused_before_the_run(tmp_path: Path, inspector: str, message: str) -> None:
+    with pytest.raises(BadInput, match=message):
         stored(tmp_path, "pass", inspector)
 
 

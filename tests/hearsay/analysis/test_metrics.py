@@ -121,7 +121,7 @@ def test_limit_is_undecided_if_the_counts_were_never_written(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "message"),
     [
         ("run --option msgs-per-op-max=30", "does not record its messages"),
         ("simulate --option msgs-per-op-max=30", "does not record its messages"),
@@ -131,11 +131,11 @@ def test_limit_is_undecided_if_the_counts_were_never_written(tmp_path: Path) -> 
     ],
 )
 def test_limit_that_cannot_be_checked_is_refused_before_the_run(
-    tmp_path: Path, command: str, said: str
+    tmp_path: Path, command: str, message: str
 ) -> None:
     done = hearsay_here(*command.split(), cwd=tmp_path)
     assert (done.returncode, list(tmp_path.glob("runs/*/*"))) == (2, [])
-    assert said in done.stderr
+    assert message in done.stderr
 
 
 class Measured(Workload):

@@ -16,7 +16,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
 
 
-def judged_by(workload: str, guarantee: str, **typed: str) -> str:
+def checked_by(workload: str, guarantee: str, **typed: str) -> str:
     """Return the name of the condition or model by which a run is checked.
 
     ``guarantee`` is the guarantee that the system claims, and ``typed`` holds the user's options.
@@ -35,7 +35,7 @@ def judged_by(workload: str, guarantee: str, **typed: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("workload", "promise", "asked"),
+    ("workload", "promise", "requested"),
     [
         ("register", "", "linearizable"),
         ("register", "linearizable", "linearizable"),
@@ -52,8 +52,8 @@ def judged_by(workload: str, guarantee: str, **typed: str) -> str:
         ("bank", "read-committed", "bank"),
     ],
 )
-def test_a_system_is_judged_by_its_promise(workload: str, promise: str, asked: str) -> None:
-    assert judged_by(workload, promise) == asked
+def test_a_system_is_checked_by_its_promise(workload: str, promise: str, requested: str) -> None:
+    assert checked_by(workload, promise) == requested
 
 
 def test_the_journal_of_a_run_says_what_to_ask() -> None:
@@ -70,30 +70,30 @@ def test_the_journal_of_a_run_says_what_to_ask() -> None:
 
 
 def test_request_of_the_user_overrules_the_promise() -> None:
-    assert judged_by("register", "sequential", consistency_model="linearizable") == "linearizable"
-    assert judged_by("append", "serializable", consistency_model="SI") == "snapshot-isolation"
+    assert checked_by("register", "sequential", consistency_model="linearizable") == "linearizable"
+    assert checked_by("append", "serializable", consistency_model="SI") == "snapshot-isolation"
     assert (
-        judged_by("register", "serializable", consistency_model=Condition.REGULAR.value)
+        checked_by("register", "serializable", consistency_model=Condition.REGULAR.value)
         == "regular"
     )
 
 
 @pytest.mark.parametrize(
-    ("workload", "promise", "said"),
+    ("workload", "promise", "message"),
     [
         ("register", "serializable", "says nothing about single objects; try --workload mini"),
         ("append", "regular", "says nothing about transactions; try --workload register"),
         ("append", "fast", "'fast', which is not a known guarantee; use one of linearizable"),
     ],
 )
-def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, said: str) -> None:
+def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, message: str) -> None:
     with pytest.raises(BadInput) as refused:
-        judged_by(workload, promise)
-    assert said in str(refused.value)
+        checked_by(workload, promise)
+    assert message in str(refused.value)
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ({"consistency_model": "eventual"}, "--consistency-model: 'eventual' is not one of"),
         ({"consistency_model": "bounded-staleness"}, "needs a bound"),
@@ -108,10 +108,10 @@ def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, sai
         ({"workload": "append", "consistency_model": "ACID"}, "'ACID' is not one of"),
     ],
 )
-def test_a_question_that_does_not_fit_is_refused(typed: dict[str, str], said: str) -> None:
+def test_a_request_that_does_not_fit_is_refused(typed: dict[str, str], message: str) -> None:
     with pytest.raises(BadInput) as refused:
         resolve(RunOptions(seed=1, **typed))  # type: ignore[arg-type]
-    assert said in str(refused.value)
+    assert message in str(refused.value)
 
 
 @pytest.mark.parametrize("workload", ["register", "queue"])

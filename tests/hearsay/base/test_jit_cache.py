@@ -29,7 +29,7 @@ def chosen(root: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return Path(os.environ["NUMBA_CACHE_DIR"])
 
 
-def test_a_jit_function_is_compiled_anew_when_one_that_it_calls_changes(
+def test_a_jit_function_is_compiled_afresh_when_one_that_it_calls_changes(
     root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = chosen(root, monkeypatch)
@@ -42,7 +42,7 @@ def test_a_jit_function_is_compiled_anew_when_one_that_it_calls_changes(
     assert not before.exists(), "what nobody needs any more is removed"
 
 
-def test_a_jit_function_is_compiled_anew_when_a_constant_that_it_imports_changes(
+def test_a_jit_function_is_compiled_afresh_when_a_constant_that_it_imports_changes(
     root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     constants = root / "checker" / "constants.py"

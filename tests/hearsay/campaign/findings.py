@@ -19,7 +19,7 @@ def task(number: int, *, live: bool = False, seed: int | None = None) -> Task:
     )
 
 
-def ran(
+def task_result(
     number: int,
     verdict: str = "valid",
     found: tuple[str, ...] = (),
@@ -42,7 +42,7 @@ def ran(
 
 
 def failing(number: int, *faults: str, found: str = "raft: two leaders") -> TaskResult:
-    return ran(number, "invalid", (found,), faults=faults, run=f"register/{number}")
+    return task_result(number, "invalid", (found,), faults=faults, run=f"register/{number}")
 
 
 def again(number: int, attempt: int, *, found: str = "raft: two leaders") -> RerunResult:

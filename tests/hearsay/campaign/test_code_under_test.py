@@ -18,7 +18,7 @@ from hearsay.nemesis.schedule import encode
 from hearsay.planning.resolve import resolve
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
-from tests.hearsay.campaign.findings import findings, ran
+from tests.hearsay.campaign.findings import findings, task_result
 from tests.hearsay.campaign.test_coordinator import opened
 
 FILE = Path("night.toml")
@@ -101,7 +101,9 @@ def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Pa
     options, store = tasks_of(record.spec, 0)[0].options(), Path("runs")
     run = RunStore(store).create(new_record(options, "", (), 0))
     run.schedule.write_bytes(encode(resolve(options).schedule))
-    failure = ran(0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve())))
+    failure = task_result(
+        0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve()))
+    )
     with directory:
         groups = group_findings(findings(failure))
         (test,) = write_tests(directory, store, groups, record.subject.repository).values()

@@ -24,7 +24,7 @@ from hearsay.campaign.summary import EndReason, planned_tasks
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunStore
 from tests.checker.verdicts import valid
-from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk
+from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task_result
 from tests.hearsay.runs.searching import search_runs
 from tests.hearsay.runs.test_index import stored
 from tests.processes import ROOT
@@ -55,7 +55,7 @@ def result_of(item: Job) -> Record:
         case RunJob(task=task) if task.live:
             return failing(task.number, "kill")
         case RunJob(task=task):
-            return ran(task.number)
+            return task_result(task.number)
         case RerunJob(task=task, attempt=attempt):
             return again(task.number, attempt, found="raft: two leaders" if attempt % 2 else "")
         case ShrinkJob(task=task):
@@ -183,7 +183,7 @@ def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
         coordinator.run()
     (made,) = (item.task for item in workers.did if isinstance(item, RunJob))
     assert made.given_options["faults"]
-    assert planned_tasks(coordinator.tasks, coordinator.findings) == [made]
+    assert planned_tasks(coordinator.tasks, coordinator.results) == [made]
 
 
 @pytest.mark.parametrize(("keep", "kept"), [("failures", KNOWN_RUNS_KEPT_MAX + 1), ("all", 10)])
@@ -194,7 +194,10 @@ def test_few_runs_of_a_known_failure_are_kept(
         for item in items:
             assert isinstance(item, RunJob)
             number = item.task.number
-            yield item, replace(ran(number, "known", run=f"r/{number}"), known=(number // 9,))
+            yield (
+                item,
+                replace(task_result(number, "known", run=f"r/{number}"), known=(number // 9,)),
+            )
 
     file.write_text(f'canary = "none"\nkeep = "{keep}"\n{TEXT}')
     directory, record = opened(file)
@@ -208,7 +211,7 @@ def test_runs_are_expected_to_take_as_long_as_they_did(file: Path) -> None:
     file.write_text(TEXT.replace("reruns = 2", "seconds = 60"))
     directory, record = opened(file)
     with directory:
-        directory.append(replace(ran(0), seconds=50.0))
+        directory.append(replace(task_result(0), seconds=50.0))
         workers = PretendingWorkers()
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
@@ -279,7 +282,7 @@ def test_a_run_that_outlasts_the_budget_still_counts(
     with directory:
         coordinator = Coordinator(directory, record, PretendingWorkers(before=waits), Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
-    assert len(coordinator.findings.by_task) == 1
+    assert len(coordinator.results.by_task) == 1
 
 
 def test_time_spent_before_counts(file: Path) -> None:
@@ -298,7 +301,7 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
     spoken_of = stored(tmp_path, RunOptions(seed=3), valid())
     orphan = stored(tmp_path, RunOptions(seed=3), None)
     foreign = stored(tmp_path, RunOptions(seed=4), None)
-    known = findings(ran(0, run=f"register/{spoken_of.path.name}"))
+    known = findings(task_result(0, run=f"register/{spoken_of.path.name}"))
     assert delete_orphan_runs(tmp_path, "nightly/1", known) == 1
     assert not orphan.path.exists()
     assert {run.name for run in search_runs(tmp_path)} == {
@@ -309,7 +312,7 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
 
 def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
     failed = stored(tmp_path, RunOptions(seed=3), None)
-    error = structs.replace(ran(0, "environment"), logs=f"register/{failed.path.name}")
+    error = structs.replace(task_result(0, "environment"), logs=f"register/{failed.path.name}")
     assert delete_orphan_runs(tmp_path, "nightly/1", findings(error)) == 0
     assert delete_orphan_runs(tmp_path, "nightly/1", findings()) == 1
 
@@ -324,7 +327,7 @@ def test_only_the_first_of_the_fresh_seeds_must_fit_into_the_time(
     file.write_text(f'[budget]\nseconds = 500\n[[matrix]]\nworld = "simulated"\nseeds = {seeds}')
     directory, record = opened(file)
     with directory:
-        directory.append(replace(ran(0), at=500.0))
+        directory.append(replace(task_result(0), at=500.0))
         coordinator = Coordinator(directory, record, PretendingWorkers(), Nobody())
         assert coordinator.run() is ending
-    assert len(planned_tasks(coordinator.tasks, coordinator.findings)) == runs
+    assert len(planned_tasks(coordinator.tasks, coordinator.results)) == runs

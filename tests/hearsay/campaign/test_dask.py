@@ -55,14 +55,14 @@ class Cluster:
         scheduler = self._start(
             "scheduler", "--host", "127.0.0.1", "--port", "0", "--no-dashboard", "--no-show"
         )
-        self.address = self._said(scheduler, "Scheduler at:").split()[-1]
+        self.address = self._wait_for_output(scheduler, "Scheduler at:").split()[-1]
         options = ("--nthreads", "1", "--no-nanny", "--no-dashboard", "--host", "127.0.0.1")
         self.workers = [
             self._start("worker", self.address, *options, "--local-directory", str(folder))
             for _ in range(2)
         ]
         for worker in self.workers:
-            self._said(worker, "Registered to:")
+            self._wait_for_output(worker, "Registered to:")
 
     def _start(self, role: str, *arguments: str) -> subprocess.Popen[str]:
         start = [sys.executable, "-m", f"distributed.cli.dask_{role}", *arguments]
@@ -82,12 +82,12 @@ class Cluster:
         process.communicate()
 
     @staticmethod
-    def _said(process: subprocess.Popen[str], words: str) -> str:
+    def _wait_for_output(process: subprocess.Popen[str], text: str) -> str:
         assert process.stderr is not None
         for line in process.stderr:
-            if words in line:
+            if text in line:
                 return line.strip()
-        raise AssertionError(f"the process ended before it said {words!r}")
+        raise AssertionError(f"the process ended before it said {text!r}")
 
 
 @pytest.fixture
@@ -126,7 +126,7 @@ def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) ->
 
 
 @pytest.mark.deep
-def test_a_cluster_is_started_here_if_asked_for(tmp_path: Path) -> None:
+def test_a_cluster_is_started_here_if_requested(tmp_path: Path) -> None:
     file = written(
         tmp_path, 'canary = "none"\n' + SIMULATED.replace("0..2", "0").replace("[10]", "[5]")
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hearsay.campaign.groups import group_findings, pending_reruns, pending_shrinks
-from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
+from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result
 
 
 def shown(*records: object) -> list[tuple[str, list[int]]]:
@@ -12,7 +12,7 @@ def shown(*records: object) -> list[tuple[str, list[int]]]:
 
 
 def test_valid_run_is_in_no_group() -> None:
-    assert shown(ran(0), ran(1)) == []
+    assert shown(task_result(0), task_result(1)) == []
 
 
 def test_different_anomalies_are_different_causes() -> None:
@@ -29,13 +29,13 @@ def test_one_signature_is_one_group_whatever_faults_shrinking_kept() -> None:
 
 
 def test_a_random_run_that_is_inconclusive_is_reported() -> None:
-    hung = ran(0, "inconclusive (tolerated)", cause="nothing to check")
-    assert shown(hung, ran(1, "no-effect")) == [(f"{hung.verdict}: nothing to check", [0])]
+    hung = task_result(0, "inconclusive (tolerated)", cause="nothing to check")
+    assert shown(hung, task_result(1, "no-effect")) == [(f"{hung.verdict}: nothing to check", [0])]
 
 
 def test_proven_failures_come_before_what_is_unknown() -> None:
-    inconclusive = ran(0, "inconclusive", cause="time limit")
-    other = ran(1, "inconclusive", cause="time limit")
+    inconclusive = task_result(0, "inconclusive", cause="time limit")
+    other = task_result(1, "inconclusive", cause="time limit")
     assert shown(inconclusive, other, failing(2)) == [
         ("raft: two leaders", [2]),
         ("inconclusive: time limit", [0, 1]),
@@ -44,7 +44,7 @@ def test_proven_failures_come_before_what_is_unknown() -> None:
 
 def test_one_of_each_group_is_shrunk() -> None:
     found = [failing(0, "kill"), failing(1, "disk"), failing(2, found="bank: money lost")]
-    groups = group_findings(findings(*found, ran(3, "inconclusive")))
+    groups = group_findings(findings(*found, task_result(3, "inconclusive")))
     assert [one.task for one in pending_shrinks(groups, 20)] == [0, 2]
     assert [one.task for one in pending_shrinks(groups, 1)] == [0]
     after = group_findings(findings(*found, shrunk(0, "kill")))
@@ -77,7 +77,7 @@ def test_only_live_failures_are_run_again_and_rated() -> None:
 
 def test_a_system_that_never_starts_makes_one_group() -> None:
     message = "n0 ended; see runs/{}/server.log"
-    broken = (ran(n, "environment", cause=message.format(n)) for n in range(3))
+    broken = (task_result(n, "environment", cause=message.format(n)) for n in range(3))
     assert [group.signature for group in group_findings(findings(*broken))] == [
         "environment: # ended; see runs/#/server.log"
     ]

@@ -17,7 +17,7 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.history import History
 from hearsay.library.run_result import RunResult
 from hearsay.runs.options import RunOptions
-from tests.hearsay.campaign.findings import ran, task
+from tests.hearsay.campaign.findings import task, task_result
 from tests.processes import ROOT
 
 ENTRY = 'signature = "a: b"\nreason = "x"\n'
@@ -26,7 +26,7 @@ OPTIONS = RunOptions(
 )
 
 
-def judged(*entries: str, other: Verdict | None = None) -> TaskResult:
+def checked(*entries: str, other: Verdict | None = None) -> TaskResult:
     """Return the record of a run that shows "set: lost", "set: stale" and "log: lost"."""
     kinds = {"set": ("lost", "stale"), "log": ("lost",)}
     verdicts: dict[str, Verdict] = {
@@ -36,7 +36,7 @@ def judged(*entries: str, other: Verdict | None = None) -> TaskResult:
     verdicts |= {} if other is None else {"other": other}
     done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
     known = [KnownFailure(signature=name, reason="x") for name in entries]
-    return apply_known_failures(ran(0, "invalid"), task(0), done, known)
+    return apply_known_failures(task_result(0, "invalid"), task(0), done, known)
 
 
 def anomaly(kind: str, explanation: str) -> Anomaly:
@@ -44,9 +44,9 @@ def anomaly(kind: str, explanation: str) -> Anomaly:
 
 
 def test_a_run_is_known_only_if_every_kind_of_anomaly_is_listed() -> None:
-    assert judged().found == ("set: lost", "set: stale", "log: lost")
-    assert judged("set: stale", "set: lost").found == ("log: lost",)
-    whole = judged("set: other", "log: lost", "set: stale", "set: lost")
+    assert checked().found == ("set: lost", "set: stale", "log: lost")
+    assert checked("set: stale", "set: lost").found == ("log: lost",)
+    whole = checked("set: other", "log: lost", "set: stale", "set: lost")
     assert (whole.verdict, whole.known, whole.has_failed) == ("known", (1, 2, 3), False)
 
 
@@ -61,11 +61,11 @@ def test_a_run_is_known_only_if_every_kind_of_anomaly_is_listed() -> None:
 )
 def test_a_known_failure_hides_no_unfinished_check(cause: Cause, verdict: str) -> None:
     other = Inconclusive(cause=cause, detail="x")
-    assert judged("log: lost", "set: stale", "set: lost", other=other).verdict == verdict
+    assert checked("log: lost", "set: stale", "set: lost", other=other).verdict == verdict
     partly = Invalid((anomaly("odd", "one key is wrong"),), undecided=other)
     known = ("log: lost", "set: stale", "set: lost", "other: odd")
-    assert judged(*known, other=partly).verdict == verdict
-    assert judged(*known, other=Invalid(partly.anomalies)).verdict == "known"
+    assert checked(*known, other=partly).verdict == verdict
+    assert checked(*known, other=Invalid(partly.anomalies)).verdict == "known"
 
 
 @pytest.mark.parametrize(
@@ -82,14 +82,14 @@ def test_an_entry_with_a_signature_hides_no_other_symptom(
     done = RunResult(verdicts={"a": both}, history=History(()), options=OPTIONS)
     assert (
         apply_known_failures(
-            ran(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]
+            task_result(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]
         ).found
         == new
     )
 
 
-def test_a_new_anomaly_is_told_even_if_a_known_one_came_first() -> None:
-    mixed = judged("set: lost", "log: lost")
+def test_a_new_anomaly_is_reported_even_if_a_known_one_came_first() -> None:
+    mixed = checked("set: lost", "log: lost")
     assert (mixed.verdict, mixed.found, mixed.known) == ("invalid", ("set: stale",), (0, 1))
     message = "\n".join((mixed.sentence, *mixed.evidence))
     assert "stale" in message
@@ -135,7 +135,7 @@ def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: st
 
 
 @pytest.mark.parametrize(
-    ("named", "asked", "injected", "applies"),
+    ("named", "requested", "injected", "applies"),
     [
         ("kill", ("kill", "pause"), "pause", False),
         ("power", ("power", "kill"), "kill", False),
@@ -150,10 +150,10 @@ def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: st
     ],
 )
 def test_a_fault_counts_only_if_it_was_injected(
-    named: str, asked: tuple[str, ...], injected: str, applies: bool
+    named: str, requested: tuple[str, ...], injected: str, applies: bool
 ) -> None:
     entry = KnownFailure(signature="a: b", reason="x", faults=(named,))
-    assert entry.applies_to(RunOptions(seed=1, faults=asked), [injected]) == applies
+    assert entry.applies_to(RunOptions(seed=1, faults=requested), [injected]) == applies
 
 
 def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:

@@ -8,12 +8,12 @@ import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.campaign.records import CampaignDirectory, CampaignLocked, CanaryResult, pending_tasks
-from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
+from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result
 
 CANARY = CanaryResult(
     bug="stale-read", seed=3, found=("linearizable: nonlinearizable",), runs=4, seconds=1
 )
-ALL = (ran(0), failing(1, "kill"), again(1, 1), shrunk(1, "kill"), CANARY)
+ALL = (task_result(0), failing(1, "kill"), again(1, 1), shrunk(1, "kill"), CANARY)
 
 
 def test_everything_recorded_is_read_again(tmp_path: Path) -> None:
@@ -50,7 +50,7 @@ def test_a_broken_line_is_named(tmp_path: Path) -> None:
 
 
 def test_of_two_records_of_one_task_the_first_counts() -> None:
-    made = findings(ran(0))
+    made = findings(task_result(0))
     assert not made.add(failing(0))
     assert made.by_task[0].verdict == "valid"
     assert made.add(again(0, 1))
@@ -60,7 +60,7 @@ def test_of_two_records_of_one_task_the_first_counts() -> None:
 
 def test_remaining_work_keeps_its_order() -> None:
     tasks = [task(number) for number in range(4)]
-    assert pending_tasks(tasks, findings(ran(2), ran(0))) == [tasks[1], tasks[3]]
+    assert pending_tasks(tasks, findings(task_result(2), task_result(0))) == [tasks[1], tasks[3]]
 
 
 def test_a_campaign_is_conducted_by_one_process_at_a_time(tmp_path: Path) -> None:

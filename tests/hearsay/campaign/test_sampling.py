@@ -28,10 +28,10 @@ from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import render_campaign_page
 from tests.checker.verdicts import valid
 from tests.commands import hearsay
-from tests.hearsay.campaign.findings import failing, ran, shrunk
+from tests.hearsay.campaign.findings import failing, shrunk, task_result
 from tests.hearsay.campaign.test_coordinator import Nobody
+from tests.hearsay.library.test_shrink import steps_of
 from tests.hearsay.library.test_shrink import store as store  # noqa: PLC0414  A fixture.
-from tests.hearsay.library.test_shrink import story
 from tests.processes import ROOT
 
 SYSTEM = """
@@ -192,7 +192,7 @@ def conducted(folder: Path, outcome: Callable[[int], TaskResult]) -> Summary:
         it = Coordinator(directory, record, Workers(outcome), Nobody())
         ending = it.run()
     return summarize(
-        "x/1", record, it.tasks, it.findings, it.groups(), end_reason=ending, ended="", seconds=1
+        "x/1", record, it.tasks, it.results, it.groups(), end_reason=ending, ended="", seconds=1
     )
 
 
@@ -203,15 +203,18 @@ def conducted(folder: Path, outcome: Callable[[int], TaskResult]) -> Summary:
 def test_a_few_inconclusive_runs_leave_a_campaign_valid(
     tmp_path: Path, verdict: str, runs: int, code: int
 ) -> None:
-    assert conducted(tmp_path, lambda n: ran(n, verdict if n < runs else "valid")).exit_code == code
+    assert (
+        conducted(tmp_path, lambda n: task_result(n, verdict if n < runs else "valid")).exit_code
+        == code
+    )
 
 
-def test_only_judged_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
+def test_only_checked_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
     results = {
         0: replace(failing(0, "partition:isolate"), effective=("partition:isolate",)),
-        1: replace(ran(1, TOLERATED), effective=("power",)),
+        1: replace(task_result(1, TOLERATED), effective=("power",)),
     }
-    summary = conducted(tmp_path, lambda number: results.get(number, ran(number)))
+    summary = conducted(tmp_path, lambda number: results.get(number, task_result(number)))
     (coverage,) = summary.coverage
     assert coverage.reached["faults"] == ("none", "partition")
     assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
@@ -230,7 +233,7 @@ def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_othe
     choices = choices_of(spec := read_spec(file)[0])
     tasks = tasks_of(spec, 1, choices)
     first = next(task.number for task in tasks if task.choices_index == 0)
-    findings = CampaignResults(by_task={first: replace(ran(first), effective=("kill",))})
+    findings = CampaignResults(by_task={first: replace(task_result(first), effective=("kill",))})
     (coverage,) = coverage_of(choices, tasks, findings)
     assert coverage.reached["workload"] == ("log",)
     assert coverage.reached["faults"] == ("kill:once", "kill")
@@ -271,23 +274,23 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     task = tasks_of(spec, 0, record.choices)[0]
-    made = story(store, resolve(task.options()))
+    made = steps_of(store, resolve(task.options()))
     began = (event for event in made.events if isinstance(event, FaultBegan))
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
     recovered = {**made.verdicts, "liveness": valid()}
     made = dataclasses.replace(made, events=(*made.events, *ended), verdicts=recovered)
     monkeypatch.setattr(job_runner, "make_run", lambda *_, **__: made)
-    place = WorkerSettings(
+    settings = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
     )
-    result = job_runner.run_job(place, RunJob(task=task))
+    result = job_runner.run_job(settings, RunJob(task=task))
     assert isinstance(result, TaskResult)
     assert (result.verdict, result.effective, result.has_failed) == (verdict, reached, True)
     assert (store.root / result.run / "journal.jsonl").is_file()
 
 
 def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
-    missing = ran(0, "environment", cause="try: apt install store")
+    missing = task_result(0, "environment", cause="try: apt install store")
     with pytest.raises(CannotRun) as stuck:
         conducted(tmp_path, lambda number: replace(missing, task=number, is_bad_input=True))
     assert isinstance(stuck.value.error, BadInput)
@@ -298,13 +301,13 @@ def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     spec, text = default_spec({"system": "tidied.py", "faults": "tidy"}, 10)
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
-    place = WorkerSettings(
+    settings = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
     )
     task, failed = tasks_of(spec, 0, record.choices)[0], store.find("latest").path
     name = f"{failed.parent.name}/{failed.name}"
     result = job_runner.run_job(
-        place,
+        settings,
         ShrinkJob(
             task=task, signature="linearizable: nonlinearizable: value-from-nowhere", run=name
         ),
@@ -316,7 +319,7 @@ def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
 
 @pytest.mark.deep
 @pytest.mark.live
-def test_a_missing_server_is_told_once_and_leaves_nothing_to_resume(tmp_path: Path) -> None:
+def test_a_missing_server_is_reported_once_and_leaves_nothing_to_resume(tmp_path: Path) -> None:
     system = system_in(tmp_path, "def command(self, node): raise OSError('apt install store')")
     done = hearsay("campaign", "--system", system, "--nodes", "1", "--store", tmp_path / "runs")
     assert done.returncode == 2, done

@@ -110,7 +110,7 @@ def test_the_commands_of_tasks_make_the_same_runs(tmp_path: Path) -> None:
     assert live.title == "live register faults=kill time=5 option=deletes-percent=20 seed=1000"
 
 
-def test_all_faults_can_be_asked_for_and_several_at_once(tmp_path: Path) -> None:
+def test_all_faults_can_be_requested_and_several_at_once(tmp_path: Path) -> None:
     text = '[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["all"]\nat_once = 3\nnodes = [5]'
     (task,) = tasks(tmp_path, text)
     steps = resolve(task.options()).schedule.steps

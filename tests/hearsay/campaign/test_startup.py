@@ -15,7 +15,7 @@ from hearsay.campaign.jobs import Job, RunJob
 from hearsay.campaign.records import Record
 from hearsay.campaign.spec import default_spec
 from hearsay.campaign.task import Task
-from tests.hearsay.campaign.findings import ran
+from tests.hearsay.campaign.findings import task_result
 from tests.hearsay.campaign.test_coordinator import Nobody
 
 SYSTEM = """
@@ -43,7 +43,10 @@ class Workers:
         for item in items:
             assert isinstance(item, RunJob)
             self.made.append(task := item.task)
-            yield item, failure_record(item, "no", 1) if self.fails(task) else ran(task.number)
+            yield (
+                item,
+                failure_record(item, "no", 1) if self.fails(task) else task_result(task.number),
+            )
 
 
 def dropped(folder: Path, workers: Workers) -> dict[str, str]:
@@ -52,7 +55,7 @@ def dropped(folder: Path, workers: Workers) -> dict[str, str]:
     directory, record = open_campaign(folder / "runs", None, spec, text)
     with directory:
         (coordinator := Coordinator(directory, record, workers, Nobody())).run()
-    [coverage] = coverage_of(record.choices, coordinator.tasks, coordinator.findings)
+    [coverage] = coverage_of(record.choices, coordinator.tasks, coordinator.results)
     return coverage.dropped
 
 

@@ -27,7 +27,7 @@ from hearsay.checker.failover import FailoverAttempt
 from hearsay.checker.outages import Impact
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.web.campaign_page import render_campaign_page
-from tests.hearsay.campaign.findings import again, failing, findings, ran, shrunk, task
+from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result
 
 CAUGHT = CanaryResult(bug="stale-read", seed=3, found=("linearizable: x",), runs=4, seconds=1.0)
 MISSED = CanaryResult(bug="stale-read", seed=None, found=(), runs=50, seconds=1.0)
@@ -41,7 +41,7 @@ def summary(
     tasks: int = 4,
     entries: tuple[KnownFailure, ...] = (),
     subject: CodeUnderTest | None = None,
-    calm: Sequence[Task] = (),
+    without_faults: Sequence[Task] = (),
 ) -> Summary:
     known = findings(*records)
     record = CampaignRecord(
@@ -57,7 +57,7 @@ def summary(
     return summarize(
         "small/1",
         record,
-        [task(number, live=number == 1) for number in range(tasks)] + list(calm),
+        [task(number, live=number == 1) for number in range(tasks)] + list(without_faults),
         known,
         group_findings(known),
         end_reason=ending,
@@ -69,12 +69,24 @@ def summary(
 @pytest.mark.parametrize(
     ("records", "code"),
     [
-        ((ran(0), ran(1), CAUGHT), 0),
-        ((ran(0), failing(1), ran(2, "environment"), ran(3, "inconclusive"), CAUGHT), 1),
-        ((ran(0), ran(2, "environment"), ran(3, "inconclusive"), CAUGHT), 4),
-        ((ran(0), ran(3, "inconclusive"), CAUGHT), 3),
-        ((ran(0), MISSED), 3),
-        ((ran(0),), 3),
+        ((task_result(0), task_result(1), CAUGHT), 0),
+        (
+            (
+                task_result(0),
+                failing(1),
+                task_result(2, "environment"),
+                task_result(3, "inconclusive"),
+                CAUGHT,
+            ),
+            1,
+        ),
+        (
+            (task_result(0), task_result(2, "environment"), task_result(3, "inconclusive"), CAUGHT),
+            4,
+        ),
+        ((task_result(0), task_result(3, "inconclusive"), CAUGHT), 3),
+        ((task_result(0), MISSED), 3),
+        ((task_result(0),), 3),
         ((failing(0), MISSED), 1),
         ((CAUGHT,), 3),
     ],
@@ -86,7 +98,7 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 
 
 @pytest.mark.parametrize(
-    ("spared", "code", "said"),
+    ("spared", "code", "message"),
     [
         ({0, 2}, 0, "41 runs; 2 of them proved nothing."),
         ({0, 2, 3}, 3, "3 runs, which is more than the 5% of simulated runs that are allowed."),
@@ -94,13 +106,15 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
     ],
 )
 def test_runs_without_effect_are_counted_apart_up_to_a_share(
-    spared: set[int], code: int, said: str
+    spared: set[int], code: int, message: str
 ) -> None:
-    runs = [ran(number, "no-effect" if number in spared else "valid") for number in range(41)]
+    runs = [
+        task_result(number, "no-effect" if number in spared else "valid") for number in range(41)
+    ]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
     assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
-    assert describe_results(made).endswith(said)
-    assert said in render_campaign_page(made)
+    assert describe_results(made).endswith(message)
+    assert message in render_campaign_page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
     assert len(cases.findall(".//skipped")) == len(spared)
     errors = [case.attrib["classname"] for case in cases.findall(".//error/..")]
@@ -108,30 +122,42 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
 
 
 def test_without_a_canary_none_is_missed() -> None:
-    assert summary(ran(0), ran(1), canary="none").exit_code == 0
+    assert summary(task_result(0), task_result(1), canary="none").exit_code == 0
 
 
 def test_a_campaign_that_was_broken_off_is_unknown_at_best() -> None:
-    assert summary(ran(0), CAUGHT, ending=EndReason.INTERRUPTED).exit_code == 3
+    assert summary(task_result(0), CAUGHT, ending=EndReason.INTERRUPTED).exit_code == 3
     assert summary(failing(0), CAUGHT, ending=EndReason.INTERRUPTED).exit_code == 1
 
 
 def test_a_campaign_that_made_no_live_run_is_inconclusive() -> None:
-    cut_short = summary(ran(0), ran(2), CAUGHT, ending=EndReason.BUDGET_SPENT)
+    cut_short = summary(task_result(0), task_result(2), CAUGHT, ending=EndReason.BUDGET_SPENT)
     assert cut_short.exit_code == 3
     message = "Nothing wrong was found in 2 of 4 runs, but no live run was made."
     assert describe_results(cut_short) == message
-    both = summary(ran(0), ran(1), CAUGHT, ending=EndReason.BUDGET_SPENT)  # Task 1 is live.
+    both = summary(
+        task_result(0), task_result(1), CAUGHT, ending=EndReason.BUDGET_SPENT
+    )  # Task 1 is live.
     assert both.exit_code == 0
     assert describe_results(both) == "Nothing wrong was found in 2 of 4 runs."
 
 
-def test_a_campaign_that_judged_no_run_with_faults_is_inconclusive() -> None:
-    calm = [Task(number=2, live=True, seed=2, given_options={"faults": ()})]
-    made = summary(ran(0), ran(2), CAUGHT, tasks=2, calm=calm)
+def test_a_campaign_that_checked_no_run_with_faults_is_inconclusive() -> None:
+    without_faults = [Task(number=2, live=True, seed=2, given_options={"faults": ()})]
+    made = summary(task_result(0), task_result(2), CAUGHT, tasks=2, without_faults=without_faults)
     assert made.exit_code == 3
     assert describe_results(made).endswith(", but no live run with faults was judged.")
-    assert summary(ran(0), ran(1), ran(2), CAUGHT, tasks=2, calm=calm).exit_code == 0
+    assert (
+        summary(
+            task_result(0),
+            task_result(1),
+            task_result(2),
+            CAUGHT,
+            tasks=2,
+            without_faults=without_faults,
+        ).exit_code
+        == 0
+    )
 
 
 def test_an_entry_names_the_faults_that_shrinking_left_or_else_all() -> None:
@@ -143,7 +169,7 @@ def test_an_entry_names_the_faults_that_shrinking_left_or_else_all() -> None:
 def test_only_what_came_to_its_end_is_finished(tmp_path: Path) -> None:
     assert not is_finished(tmp_path)
     for ending in EndReason:
-        made = summary(ran(0), ending=ending)
+        made = summary(task_result(0), ending=ending)
         (tmp_path / "summary.json").write_bytes(msgspec.json.encode(made))
         assert read_summary(tmp_path) == made
         assert is_finished(tmp_path) == (ending is not EndReason.INTERRUPTED)
@@ -178,9 +204,11 @@ def test_a_run_that_was_hardly_shrunk_does_not_fill_the_page() -> None:
     assert group.story[11:] == ("11 s  kill", "... and 188 more steps")
 
 
-def test_a_missed_canary_is_said_aloud() -> None:
-    assert describe_results(summary(ran(0), ran(1), MISSED)).endswith("but the self-test failed.")
-    assert "They missed it in 50 runs" in render_campaign_page(summary(ran(0), MISSED))
+def test_a_missed_canary_is_reported() -> None:
+    assert describe_results(summary(task_result(0), task_result(1), MISSED)).endswith(
+        "but the self-test failed."
+    )
+    assert "They missed it in 50 runs" in render_campaign_page(summary(task_result(0), MISSED))
 
 
 @pytest.mark.parametrize("render", [render_campaign_page, markdown])
@@ -189,11 +217,11 @@ def test_the_self_test_stands_below_real_failures_and_only_if_there_was_one(
 ) -> None:
     made = render(summary(failing(0), CAUGHT))
     assert made.index("raft: two leaders") < made.index("self-test") < made.index("not your system")
-    assert "self-test" not in render(summary(ran(0), canary="none")).lower()
+    assert "self-test" not in render(summary(task_result(0), canary="none")).lower()
 
 
 def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
-    hostile = ran(0, "invalid", (HOSTILE,), message=HOSTILE, run=HOSTILE)
+    hostile = task_result(0, "invalid", (HOSTILE,), message=HOSTILE, run=HOSTILE)
     made = render_campaign_page(summary(hostile))
     assert "<script" not in made
     assert "\x07" not in made
@@ -206,7 +234,9 @@ def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
 
 def test_junit_counts_each_run_that_was_made_and_passes_only_what_is_valid() -> None:
     tasks = [task(number, live=number == 1) for number in range(5)]
-    known = findings(ran(0), failing(1), ran(2, "inconclusive"), ran(3, "environment"))
+    known = findings(
+        task_result(0), failing(1), task_result(2, "inconclusive"), task_result(3, "environment")
+    )
     suite = ET.fromstring(junit(summary(), tasks, known))[0]  # noqa: S314  Hearsay wrote this XML.
     assert {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")} == {
         "tests": "4",
@@ -227,17 +257,17 @@ ENTRIES = (
     KnownFailure(signature="raft: lost write", reason="bug 12"),
     KnownFailure(signature="raft: gone", reason="bug 13"),
 )
-LISTED = replace(ran(1, "known", run="register/1"), known=(0,))
+LISTED = replace(task_result(1, "known", run="register/1"), known=(0,))
 
 
 @pytest.mark.parametrize(
     ("other", "verdict", "code"),
     [
-        (ran(0), "known", 0),
+        (task_result(0), "known", 0),
         (replace(LISTED, task=0), "known", 0),
         (failing(0), "invalid", 1),
-        (ran(0, "inconclusive"), "inconclusive", 3),
-        (ran(0, "environment"), "environment", 4),
+        (task_result(0, "inconclusive"), "inconclusive", 3),
+        (task_result(0, "environment"), "environment", 4),
     ],
 )
 def test_known_failures_pass_but_are_not_valid(other: Record, verdict: str, code: int) -> None:
@@ -247,7 +277,7 @@ def test_known_failures_pass_but_are_not_valid(other: Record, verdict: str, code
     assert all(group.signature != "raft: lost write" for group in made.groups)
 
 
-def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
+def test_markdown_shows_the_verdict_then_new_then_known_failures() -> None:
     new = replace(failing(0, "kill"), evidence=("op 3: read 1",))
     made = summary(LISTED, new, shrunk(0, "kill"), CAUGHT, entries=ENTRIES)
     parts = (
@@ -256,8 +286,8 @@ def test_markdown_tells_the_verdict_then_new_then_known_failures() -> None:
         'signature = "raft: two leaders"',
         *("seen in 1 run: bug 12", "not seen this time: bug 13", "What was covered"),
     )
-    places = [markdown(made).index(part) for part in parts]
-    assert places == sorted(places)
+    positions = [markdown(made).index(part) for part in parts]
+    assert positions == sorted(positions)
     cases = junit(made, [task(1)], findings(LISTED))
     assert b'<skipped message="known failure (raft: lost write): bug 12"' in cases
 
@@ -275,22 +305,24 @@ def test_every_form_shows_the_conditions_of_a_known_failure() -> None:
 
 @pytest.mark.parametrize("render", [render_campaign_page, markdown])
 def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary], str]) -> None:
-    first = replace(ran(0, faults=("kill",)), checked=("bank",), invariants=("log matching",))
-    message = render(summary(first, ran(1, faults=("kill", "pause"))))
+    first = replace(
+        task_result(0, faults=("kill",)), checked=("bank",), invariants=("log matching",)
+    )
+    message = render(summary(first, task_result(1, faults=("kill", "pause"))))
     for tested in (
         "1 valid; faults: kill (1 run), pause (1 run)",  # Live and simulated runs count apart.
         "bank (1 run)",
         "log matching; not exercised: a",
     ):
         assert tested in message
-    assert "invariants" not in render(summary(ran(0))).lower()
+    assert "invariants" not in render(summary(task_result(0))).lower()
 
 
 def attempted(number: int, kind: str = "kill", *, fails_over: bool) -> Record:
     attempt = FailoverAttempt(kind=kind, has_failed_over=fails_over, duration_ns=10**9)
     kinds = frozenset([kind] if fails_over else [])
     impact = Impact(attempts=(attempt,), failovers=len(kinds), failed_over=kinds)
-    return replace(ran(number), impact=impact)
+    return replace(task_result(number), impact=impact)
 
 
 @pytest.mark.parametrize(("fails_over", "code"), [(True, 0), (False, 3)])
@@ -314,19 +346,21 @@ def test_a_campaign_needs_a_failover_and_every_form_has_the_same_warnings(
 
 def test_the_failover_of_one_system_says_nothing_of_another() -> None:
     other = Task(number=2, live=True, seed=2, given_options={"system": "etcd"})
-    runs = ran(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
-    assert summary(*runs, CAUGHT, tasks=2, calm=[other]).exit_code == 3
+    runs = task_result(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
+    assert summary(*runs, CAUGHT, tasks=2, without_faults=[other]).exit_code == 3
 
 
 def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:
-    told = summary(ran(0), subject=CodeUnderTest(commit="abc123+", versions={"db.py": "9.8.7"}))
+    with_subject = summary(
+        task_result(0), subject=CodeUnderTest(commit="abc123+", versions={"db.py": "9.8.7"})
+    )
     for render in (
         render_campaign_page,
         markdown,
         lambda made: junit(made, [], findings()).decode(),
     ):
-        assert all(word in render(told) for word in ("abc123+", "9.8.7", "Hearsay"))
-        assert "commit" not in render(summary(ran(0))).lower()
+        assert all(word in render(with_subject) for word in ("abc123+", "9.8.7", "Hearsay"))
+        assert "commit" not in render(summary(task_result(0))).lower()
 
 
 @pytest.mark.parametrize(
@@ -336,7 +370,7 @@ def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:
 def test_markdown_shows_hostile_text_only_as_code(attack: str) -> None:
     def shape(text: str) -> list[str]:
         """Return the markup, and the text outside of code."""
-        bad = replace(ran(0, "invalid", (text,), message=text, run=text), evidence=(text,))
+        bad = replace(task_result(0, "invalid", (text,), message=text, run=text), evidence=(text,))
         narrative = replace(shrunk(0), story=(text,))
         made = summary(bad, narrative, subject=CodeUnderTest(versions={"db.py": text}))
         tokens = (it for one in MarkdownIt().parse(markdown(made)) for it in one.children or [one])

@@ -94,16 +94,16 @@ def test_there_are_seventeen_commands() -> None:
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ("run --seconds 5", "No such option '--seconds'"),
         ("run --system etcd --set keys-active=3", "(--option sets those of the workload)"),
         ("run --system etcd --option fsync=off", "(--set sets those of the system)"),
     ],
 )
-def test_a_misplaced_option_is_refused(typed: str, said: str) -> None:
+def test_a_misplaced_option_is_refused(typed: str, message: str) -> None:
     done = hearsay_here(*typed.split())
-    assert (done.returncode, said in done.stderr) == (2, True), done.stderr
+    assert (done.returncode, message in done.stderr) == (2, True), done.stderr
 
 
 @pytest.mark.parametrize(

@@ -83,7 +83,7 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ("log latest --key nope", "--key: there is no 'nope', only k0, k1"),
         ("log latest --process 999", "--process: there is no '999', only 0, 1, 2"),
@@ -97,10 +97,10 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
         ("runs --campaign nightly", "--campaign: there is no 'nightly', only simulate/"),
     ],
 )
-def test_a_mistyped_filter_is_refused(store: Path, typed: str, said: str) -> None:
+def test_a_mistyped_filter_is_refused(store: Path, typed: str, message: str) -> None:
     done = hearsay_here(*typed.split(), "--store", store)
     assert done.returncode == ExitCode.BAD_INPUT
-    assert said in done.stderr
+    assert message in done.stderr
 
 
 @pytest.mark.parametrize("typed", ["check --model queue", "explain", "log", "report", "export"])
@@ -134,7 +134,7 @@ def test_the_log_says_whether_the_nodes_settled(
     assert [line.text for line in read_run_log(copy)] == [f"{word}: so it is"]
 
 
-def test_a_nodes_log_is_told_on_the_clock_of_the_run(run: RunDirectory, tmp_path: Path) -> None:
+def test_a_nodes_log_is_reported_on_the_clock_of_the_run(run: RunDirectory, tmp_path: Path) -> None:
     copy = tmp_path / "run"
     copy.mkdir()
     for path in (run.record, run.journal):
@@ -209,7 +209,7 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         (("--around", "999999"), "--around: the run has no operation 999999"),
         (("--around", "0x"), "--around: '0x' is neither the number of an operation nor 'failure'"),
@@ -224,10 +224,12 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
         ),
     ],
 )
-def test_senseless_arguments_are_refused(store: Path, options: tuple[str, ...], said: str) -> None:
+def test_senseless_arguments_are_refused(
+    store: Path, options: tuple[str, ...], message: str
+) -> None:
     done = hearsay_here("log", "latest", "--store", store, *options)
     assert done.returncode == ExitCode.BAD_INPUT
-    assert done.stderr.startswith(f"hearsay: {said}")
+    assert done.stderr.startswith(f"hearsay: {message}")
 
 
 @pytest.fixture

@@ -40,5 +40,5 @@ def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     run = store_run(store := tmp_path / "it's my store", simulate(plan))
     for verb, suggested in (("explain", "check"), ("check", "log")):
         done = hearsay_here(verb, "latest", "--store", store)
-        _, _, words = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
-        assert shlex.split(words.partition("\n")[0]) == [str(run.path)], done
+        _, _, args = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
+        assert shlex.split(args.partition("\n")[0]) == [str(run.path)], done

@@ -57,7 +57,7 @@ def test_other_files_are_no_pages(name: str) -> None:
     assert (done.returncode, done.stdout) == (2, "")
 
 
-def test_the_reference_tells_what_each_name_is() -> None:
+def test_the_reference_shows_what_each_name_is() -> None:
     message = hearsay_here("docs", "reference").stdout
     assert re.search(r"^- `hearsay.Write\(key, value\)`", message, re.MULTILINE)
     assert re.search(r"^- `hearsay.check\(\w+, .*\)` \w+", message, re.MULTILINE)

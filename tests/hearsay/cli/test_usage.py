@@ -192,7 +192,7 @@ def test_no_runs_at_all_is_an_empty_list(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout.strip()) == (0, "[]")
 
 
-def test_a_wrong_schedule_is_told_with_file_line_and_field(tmp_path: Path) -> None:
+def test_a_wrong_schedule_is_reported_with_file_line_and_field(tmp_path: Path) -> None:
     file = tmp_path / "faults.toml"
     file.write_text('[[fault]]\nat = 3\nlasts = "2 hours"\nkind = "kill"\ntarget = "leader"\n')
     for command in (("run",), ("simulate", "--seeds", "1")):

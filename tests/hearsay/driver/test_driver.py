@@ -116,7 +116,7 @@ def test_a_client_is_replaced_after_so_many_answers() -> None:
     assert not run.open
 
 
-def test_process_numbers_tell_worker_and_node() -> None:
+def test_process_numbers_show_worker_and_node() -> None:
     options = some_options(concurrency=4)
     run = virtual_run(TEN_HZ, silent, options=options).run()
     for _, effect in run.effects:
@@ -197,14 +197,14 @@ def test_any_run_is_well_formed_healed_and_over_in_time(
 ) -> None:
     calls = 0
 
-    def drawn(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
+    def sampled(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
         nonlocal calls
         calls += 1
         return replies[calls % len(replies)]
 
     run = virtual_run(
         TEN_HZ,
-        drawn,
+        sampled,
         options=some_options(concurrency=concurrency, time_limit=3 * SECOND),
         faults=[FaultTime(Nanos(at * MS), Nanos(long * MS)) for at, long in sorted(faults)],
     )
@@ -508,12 +508,12 @@ def test_equal_seeds_give_equal_runs() -> None:
     def effects(seed: int) -> list[object]:
         rng = derive_rng(seed, "clients")
 
-        def drawn(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
+        def sampled(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
             yield rng.randrange(1200 * MS), answer(call)
 
         generator = WORKLOADS["register"].generator(derive_rng(seed, "workload"))
         return list(
-            virtual_run(Stagger(Nanos(10 * MS), RngState(seed), generator), drawn).run().effects
+            virtual_run(Stagger(Nanos(10 * MS), RngState(seed), generator), sampled).run().effects
         )
 
     assert effects(5) == effects(5)

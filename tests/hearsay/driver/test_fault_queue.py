@@ -66,7 +66,7 @@ def test_fault_begins_after_the_first_matching_event_since_its_time() -> None:
     assert misses(run) == []
 
 
-def test_waiting_fault_holds_up_no_other_and_is_told_if_it_never_fires() -> None:
+def test_waiting_fault_holds_up_no_other_and_is_reported_if_it_never_fires() -> None:
     faults = [
         fault(0, 100, Restarts(within_ns=ms(2_000))),
         fault(0, 100, Restarts(count=2)),

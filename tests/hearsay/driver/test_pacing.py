@@ -35,7 +35,7 @@ class Cluster(Run):
 
     election: int = SECOND
     victims: tuple[str, ...] = ()
-    tells_leader: bool = True
+    reports_leader: bool = True
     leader: str = "n0"
 
     def answer(self, _: ProcessId, call: Call, __: Nanos) -> Iterable[tuple[int, Outcome]]:
@@ -43,14 +43,14 @@ class Cluster(Run):
 
     def lead(self, node: str) -> tuple[Effect, ...]:
         self.leader = node
-        if self.tells_leader:
+        if self.reports_leader:
             self.driver.record_leader(node, self.now)
         return ()
 
     def _confirmation(self, effect: Effect) -> Callable[[], tuple[Effect, ...]]:
         def kill(fault: int) -> tuple[Effect, ...]:
             old = self.leader
-            nodes, known = self.victims or (old or "n0",), old if self.tells_leader else ""
+            nodes, known = self.victims or (old or "n0",), old if self.reports_leader else ""
             began = FaultBegan(
                 time=self.now,
                 fault=fault,
@@ -92,17 +92,17 @@ def cluster(faults: list[FaultTime], **limits: Any) -> Cluster:
 
 
 @pytest.mark.parametrize("election_s", [1, 4, 9])
-@pytest.mark.parametrize("tells_leader", [True, False])
+@pytest.mark.parametrize("reports_leader", [True, False])
 def test_a_fault_holds_until_the_system_serves_again(
-    election_s: int, *, tells_leader: bool
+    election_s: int, *, reports_leader: bool
 ) -> None:
     run = cluster(dense())
-    run.election, run.tells_leader = election_s * SECOND, tells_leader
+    run.election, run.reports_leader = election_s * SECOND, reports_leader
     run.run()
     assert len(run.lengths_s()) >= 27 // (election_s + 1)
     assert all(election_s < length < election_s + 0.5 for length in run.lengths_s())
     assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
-    if tells_leader:  # Then no fault begins that the end of the run would cut short.
+    if reports_leader:  # Then no fault begins that the end of the run would cut short.
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
 
 

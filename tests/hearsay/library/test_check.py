@@ -94,15 +94,15 @@ class Stepping(Model[Any]):
 
 
 @pytest.mark.parametrize(
-    "judge", [{}, {"workload": "register"}, {"model": Applying}, {"model": Stepping}]
+    "run_check", [{}, {"workload": "register"}, {"model": Applying}, {"model": Stepping}]
 )
-def test_values_in_one_tuple_get_the_right_spelling(judge: dict[str, Any]) -> None:
+def test_values_in_one_tuple_get_the_right_spelling(run_check: dict[str, Any]) -> None:
     errors = MalformedHistory, UserCodeFailed
     with pytest.raises(errors, match=r"write Ok\(5\)"):
-        check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok((5,)))), **judge)
+        check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok((5,)))), **run_check)
     with pytest.raises(errors, match=r"write Ok\(\)"):
-        check(ops_of((Write("x", 5), Ok(())), (Read("x"), Ok(5))), **judge)
-    assert check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok(6))), **judge).exit_code == 1
+        check(ops_of((Write("x", 5), Ok(())), (Read("x"), Ok(5))), **run_check)
+    assert check(ops_of((Write("x", 5), Ok()), (Read("x"), Ok(6))), **run_check).exit_code == 1
 
 
 def test_list_of_one_element_is_an_answer_where_lists_are() -> None:
@@ -262,13 +262,13 @@ def greedy(history: History) -> Iterator[Anomaly]:
             yield Anomaly("greed", "somebody took too much", ops=[each])
 
 
-def test_model_is_a_class_an_instance_or_a_place() -> None:
+def test_model_is_a_class_an_instance_or_an_import_path() -> None:
     ops = [op("take", 2, 0, 1, result=True), op("take", 2, 2, 3, result=True)]
     assert check(ops, model=Stock).word == check(ops, model=f"{__name__}:Stock").word == "invalid"
     assert check(ops, model=Stock(4))
 
 
-def test_checkers_judge_alone_or_beside_a_model() -> None:
+def test_checkers_check_alone_or_beside_a_model() -> None:
     little, much = ([op("take", amount, 0, 1, result=True)] for amount in (2, 3))
     assert check(little, checkers=[greedy])
     assert list(check(much, checkers=[greedy]).verdicts) == ["greedy"]

@@ -88,7 +88,7 @@ def test_a_line_torn_anywhere_is_named_and_the_rest_is_read(
         ('{"type": "applied", "index": 1, "term": -1}', "field 'term': Expected `int` >= 0"),
     ],
 )
-def test_a_bad_line_is_refused_with_its_place(tmp_path: Path, line: str, problem: str) -> None:
+def test_a_bad_line_is_refused_with_its_location(tmp_path: Path, line: str, problem: str) -> None:
     with pytest.raises(MalformedHistory, match=f"n0.jsonl: line 2: {problem}"):
         hearsay.check(write(tmp_path, f"{BOOTS}\n{line}\n{LEADS}\n"))
 

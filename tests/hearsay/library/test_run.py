@@ -83,7 +83,7 @@ def test_a_notebook_with_a_running_loop_tests_its_own_classes(tmp_path: Path) ->
 
 SCRIPT = """
 from hearsay import System
-from hearsay.base.loading import register_object
+from hearsay.base.loading import import_path_of
 
 class Mine(System):
     connect = None
@@ -91,7 +91,7 @@ class Mine(System):
 outside = Mine()
 if __name__ == "__main__":
     inside = Mine()
-    print(*(register_object(each, System, "system") for each in (outside, inside, Mine(), Mine)))
+    print(*(import_path_of(each, System, "system") for each in (outside, inside, Mine(), Mine)))
 """
 
 

@@ -54,7 +54,7 @@ system = Store()
 """
 
 
-def story(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunResult:
+def steps_of(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunResult:
     """Store a run whose last read finds a value that nobody wrote, if the store was tidied."""
     options, schedule = spec.options, spec.schedule
     run = store.create(new_record(options, options.command(), (), 0))
@@ -75,12 +75,12 @@ def story(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunResult
 def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunStore:
     """Return a store with one failed run, in the current directory beside its system."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(shrink, "make_run", story)
+    monkeypatch.setattr(shrink, "make_run", steps_of)
     Path("tidied.py").write_text(SYSTEM)
     given = {"system": "tidied.py", "nodes": 1, "faults": ("tidy", "pause"), "concurrency": 1}
     options = live_options(1, {**given, "settings": {"colour": "blue"}})
     runs = RunStore(tmp_path / "runs")
-    story(runs, resolve(options))
+    steps_of(runs, resolve(options))
     return runs
 
 
@@ -156,7 +156,7 @@ def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) ->
 def test_trouble_is_no_failure(
     store: RunStore, monkeypatch: pytest.MonkeyPatch, change: dict[str, Any]
 ) -> None:
-    monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(story(*a, **k), **change))
+    monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(steps_of(*a, **k), **change))
     with pytest.raises(EnvironmentFailure, match="no trial came to a verdict"):
         shrunk(store, 2)
     assert len(list(store.runs())) == 1
@@ -172,7 +172,9 @@ def test_trouble_is_no_failure(
 def test_another_signature_is_no_failure(
     store: RunStore, monkeypatch: pytest.MonkeyPatch, other: dict[str, Invalid]
 ) -> None:
-    monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(story(*a, **k), verdicts=other))
+    monkeypatch.setattr(
+        shrink, "make_run", lambda *a, **k: replace(steps_of(*a, **k), verdicts=other)
+    )
     found = shrunk(store, 2)
     assert (found.best, found.total.passes) == (None, 2)
 
@@ -191,7 +193,7 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
 ) -> None:
     Path("declaring.py").write_text(SYSTEM.replace("    colour", f"    {declared}\n    colour"))
     options = live_options(1, {"system": "declaring.py", "nodes": 3, "faults": ()})
-    story(store, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
+    steps_of(store, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
     spec, failed = shrink._load_original(store.find("latest"))
     forms = chain(*reductions(failed, symptom(failed, ns(3))).values())
     possible = [form for form in forms if shrink._is_supported(spec, failed, form)]
@@ -208,7 +210,7 @@ def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
         schedule = spec.schedule
         if schedule.steps[:-1] != original.steps[:-1]:
             schedule = Schedule(steps=schedule.steps[-1:])
-        return story(runs, replace(spec, schedule=schedule))
+        return steps_of(runs, replace(spec, schedule=schedule))
 
     monkeypatch.setattr(shrink, "make_run", make_run)
     found = shrunk(store, runs_max=2)

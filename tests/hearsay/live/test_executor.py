@@ -82,7 +82,7 @@ class System:
 
     def __init__(self, error: Callable[[], BaseException] | None) -> None:
         self.nodes = self.disks = Unkillable()
-        self.parts = Controls.of(self.nodes)
+        self.controls = Controls.of(self.nodes)
         self.polling = SimpleNamespace(lag=LagTracker())
         self._error = error
 

@@ -74,7 +74,7 @@ def test_the_zoo_is_hunted_live_where_it_can_be(tmp_path: Path) -> None:
 
 
 @pytest.mark.deep
-def test_a_campaign_on_the_correct_cluster_is_valid_and_judged_alike_again(tmp_path: Path) -> None:
+def test_a_campaign_on_the_correct_cluster_is_valid_and_checked_alike_again(tmp_path: Path) -> None:
     done = hearsay_here("run", "--time", "5", "--seed", "3", "--store", tmp_path)
     assert done.returncode == 0, done
     run = only_run(tmp_path)
@@ -115,7 +115,7 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
 
 
 @pytest.mark.deep
-def test_ctrl_c_heals_stops_and_still_judges_what_was_recorded(tmp_path: Path) -> None:
+def test_ctrl_c_heals_stops_and_still_checks_what_was_recorded(tmp_path: Path) -> None:
     with started(tmp_path, *ENDLESS, "--faults", "partition") as campaign:
         seen = list(lines_until(campaign, "partition:isolate"))
         campaign.send_signal(signal.SIGINT)

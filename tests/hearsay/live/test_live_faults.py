@@ -78,7 +78,7 @@ class Watched:
     def log(self, node: NodeId) -> str:
         return (self.directory / node / "server.log").read_text()
 
-    async def says(self, node: NodeId, text: str, times: int = 1) -> None:
+    async def logs(self, node: NodeId, text: str, times: int = 1) -> None:
         """Keep making writes until ``node`` has logged ``text`` as often as ``times`` says."""
         over = deadline_after(SETTLED_S)
         while self.log(node).count(text) < times:
@@ -120,7 +120,7 @@ async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watc
 async def cluster(shared: Watched) -> AsyncIterator[Watched]:
     """Give the cluster to a test; heal it afterwards, and check that no node died by itself."""
     yield shared
-    await heal_all(shared.system.parts)
+    await heal_all(shared.system.controls)
     await shared.settle()
     assert shared.deaths == []
 
@@ -148,8 +148,8 @@ FOUND = {
 
 async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watched) -> None:
     system = cluster.system
-    for fault, last_words in ENDING:
-        injecting = asyncio.create_task(inject(fault, system.parts, random.Random(1)))
+    for fault, last_line in ENDING:
+        injecting = asyncio.create_task(inject(fault, system.controls, random.Random(1)))
         while not injecting.done():  # Only a write can be torn.
             await cluster.write()
         (node,) = (injected := injecting.result()).nodes
@@ -157,14 +157,14 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
         while await cluster.answers(node):
             assert not over(), f"{node} lives on after {fault}"
             await cluster.write()
-        assert last_words in cluster.log(node)
+        assert last_line in cluster.log(node)
         found = FOUND.get(kind_of(fault), "started")
         before = cluster.log(node).count(found)
-        undone = await undo(injected, system.parts)
+        undone = await undo(injected, system.controls)
         assert node in undone.description
         assert undone.effect, undone
         assert await cluster.answers(node)
-        await cluster.says(node, found, before + 1)
+        await cluster.logs(node, found, before + 1)
         await cluster.settle()
 
 
@@ -182,7 +182,7 @@ async def test_a_disk_fault_gets_no_credit_for_what_an_earlier_one_did(cluster: 
 
 
 async def test_traces_have_the_true_time_whatever_the_clocks_say(cluster: Watched) -> None:
-    parts, rng, node = cluster.system.parts, random.Random(1), NodeId("n2")
+    parts, rng, node = cluster.system.controls, random.Random(1), NodeId("n2")
     target = Named((node,))
     for fault in (
         ClockBump(target, -3_600 * SECOND),
@@ -202,34 +202,34 @@ async def test_traces_have_the_true_time_whatever_the_clocks_say(cluster: Watche
 
 async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(1)
-    full = await inject(DiskFull(Leader()), system.parts, rng)
+    full = await inject(DiskFull(Leader()), system.controls, rng)
     (node,) = full.nodes
-    await cluster.says(node, "the disk is full")
+    await cluster.logs(node, "the disk is full")
     assert system.nodes.is_running(node)
-    assert (await undo(full, system.parts)).effect
-    await cluster.says(node, "there is room on the disk again")
+    assert (await undo(full, system.controls)).effect
+    await cluster.logs(node, "there is room on the disk again")
     await cluster.settle()
-    slow = await inject(DiskSlow(All(), Nanos(400 * MS)), system.parts, rng)
+    slow = await inject(DiskSlow(All(), Nanos(400 * MS)), system.controls, rng)
     clock = RunClock()
     await cluster.write()
     assert clock.now() >= 400 * MS
-    assert (await undo(slow, system.parts)).effect
+    assert (await undo(slow, system.controls)).effect
 
 
 async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: Watched) -> None:
     system = cluster.system
-    replaced = await inject(ReplaceNode(Follower()), system.parts, random.Random(1))
+    replaced = await inject(ReplaceNode(Follower()), system.controls, random.Random(1))
     (node,) = replaced.nodes
     assert replaced.detail.startswith(f"follower; {node} was removed; deleted all files")
     assert not (cluster.directory / node / "wal.log").exists()
-    assert (await undo(replaced, system.parts)).description == f"{node} was added"
+    assert (await undo(replaced, system.controls)).description == f"{node} was added"
     await cluster.settle()
     assert await cluster.has_all_voters()
 
 
 @pytest.mark.parametrize("fault", [WipeDisk(All()), FlipBit(All()), ReplaceNode(All())])
 async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
-    injected = await inject(fault, cluster.system.parts, random.Random(1))
+    injected = await inject(fault, cluster.system.controls, random.Random(1))
     is_replaced = isinstance(fault, ReplaceNode)
     reason = (
         "is the last member" if is_replaced else "of the other voters would still have all data"
@@ -242,16 +242,16 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
     system = cluster.system
     leader = await system.nodes.leader()
     follower = next(node for node in system.names if node != leader)
-    assert (await system.parts.members.remove(follower)).description == f"{follower} was removed"
+    assert (await system.controls.members.remove(follower)).description == f"{follower} was removed"
     assert (
-        await system.parts.members.transfer(follower)
+        await system.controls.members.transfer(follower)
     ).description == f"{follower} is not a voter"
-    assert await system.parts.members.readmit([follower]) == f"{follower} was added"
+    assert await system.controls.members.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
     over = deadline_after(SETTLED_S)
     # On a busy machine the election may outlast the old leader's patience.
     while (
-        message := (await system.parts.members.transfer(follower)).description
+        message := (await system.controls.members.transfer(follower)).description
     ) != "leadership was handed over":
         assert not over(), message
         await cluster.settle()
@@ -262,16 +262,16 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
 
 async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(2)
-    handed = await inject(TransferLeadership(Follower()), system.parts, rng)
+    handed = await inject(TransferLeadership(Follower()), system.controls, rng)
     assert handed.detail == "follower; leadership was handed over"
     assert (await system.nodes.leader(),) == handed.nodes
     await cluster.settle()
-    removed = await inject(RemoveNode(Leader()), system.parts, rng)
+    removed = await inject(RemoveNode(Leader()), system.controls, rng)
     (node,) = removed.nodes
     assert removed.detail == f"leader; {node} was removed"
-    assert (await undo(removed, system.parts)).description == f"{node} was added"
+    assert (await undo(removed, system.controls)).description == f"{node} was added"
     await cluster.settle()
-    removed = await inject(RemoveNode(Follower()), system.parts, rng)
-    assert "was added" in await heal_all(system.parts)
+    removed = await inject(RemoveNode(Follower()), system.controls, rng)
+    assert "was added" in await heal_all(system.controls)
     await cluster.settle()
     assert await cluster.has_all_voters()

@@ -36,15 +36,15 @@ async def test_only_changes_are_recorded_and_a_failing_leader_is_no_mistake(tmp_
     system, path, now = Greeting(), tmp_path / "seen", Nanos(7)
     async with LiveSystem(system, 1, tmp_path / "nodes", random.Random(1)) as running:
         observer = Observer(running, path, lambda: now)
-        told: list[str] = []
+        messages: list[str] = []
         for _ in range(2):
             await observer.poll_nodes()
-            await observer.poll_leader(told.append)
+            await observer.poll_leader(messages.append)
         await running.nodes.kill(NodeId("n0"))
         system.leads = "nobody"
         await observer.poll_nodes()
-        await observer.poll_leader(told.append)
-        assert told == ["n0", "n0", ""]
+        await observer.poll_leader(messages.append)
+        assert messages == ["n0", "n0", ""]
         assert running.guarded.user_error is None
     assert read_observations(path) == [
         *(Up(now, "n0"), LogSize(now, "n0", len("hello\n")), Leading(now, "n0")),

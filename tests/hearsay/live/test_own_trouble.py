@@ -210,7 +210,7 @@ def test_a_process_that_survives_its_kill_ends_the_run(
     assert "survived SIGKILL" in message
 
 
-def test_a_system_that_never_settles_at_its_start_is_not_judged(
+def test_a_system_that_never_settles_at_its_start_is_not_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Leaderless(Idle):
@@ -257,14 +257,14 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
 ) -> None:
     (campaign := tmp_path / CAMPAIGNS / "c").mkdir(parents=True)
     (campaign / "campaign.json").touch()
-    place = jobs.WorkerSettings(
+    settings = jobs.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
     monkeypatch.setattr("hearsay.library.run.run_live", broken)
-    ran = job_runner.run_job(
-        place, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={}))
+    result = job_runner.run_job(
+        settings, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={}))
     )
-    assert isinstance(ran, TaskResult)
-    assert ran.verdict == "environment"
-    assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence
-    assert (tmp_path / ran.logs / "run.json").is_file()
+    assert isinstance(result, TaskResult)
+    assert result.verdict == "environment"
+    assert "a bug in Hearsay: AttributeError: it is broken" in result.sentence
+    assert (tmp_path / result.logs / "run.json").is_file()

@@ -72,9 +72,9 @@ def test_a_bound_in_seconds_must_be_broken_without_the_stall(
     )
     checkers = {"stale": check_spec_of(requested).checkers[0]}
 
-    def judge(history: History) -> dict[str, Verdict]:
+    def check(history: History) -> dict[str, Verdict]:
         return run_checks(checkers, history, Budget())
 
-    assert isinstance(judge(history)["stale"], Invalid)
+    assert isinstance(check(history)["stale"], Invalid)
     stall = Note(time=Nanos(101 * SECOND), text="", stalled_ns=STALL)
-    assert isinstance(check_discounting_stalls(judge, history, [stall])["stale"], kind)
+    assert isinstance(check_discounting_stalls(check, history, [stall])["stale"], kind)

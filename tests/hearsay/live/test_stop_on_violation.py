@@ -23,7 +23,7 @@ from hearsay.live.online_check import StopOnViolation, monitor_for
 from hearsay.workloads.catalogue import all_checkers, workload
 
 
-class Onlooker:
+class RecordingWatcher:
     def __init__(self) -> None:
         self.events: list[Event] = []
 
@@ -35,10 +35,10 @@ class Onlooker:
 
 
 def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
-    onlooker = Onlooker()
+    watcher = RecordingWatcher()
     reasons: list[str] = []
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
-    stopper = StopOnViolation(onlooker, monitor, reasons.append)
+    stopper = StopOnViolation(watcher, monitor, reasons.append)
     one, two = ProcessId(0), ProcessId(1)
     events: list[Event] = [
         Invoked(time=Nanos(1), op=0, process=one, call=Write("x", 1)),
@@ -56,7 +56,7 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
         )
     assert len(reasons) == 1
     assert "key x: process 1: read x -> nil" in reasons[0]
-    assert len(onlooker.events) == 10
+    assert len(watcher.events) == 10
 
 
 @pytest.mark.parametrize(("bug", "stopped"), [("stale-read", 1), (None, 0)])
@@ -67,7 +67,9 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     assert is_bad == bool(stopped), "another seed is needed"
     reasons: list[str] = []
     stopper = StopOnViolation(
-        Onlooker(), monitor_for("register", all_checkers(workload("register"))), reasons.append
+        RecordingWatcher(),
+        monitor_for("register", all_checkers(workload("register"))),
+        reasons.append,
     )
     seen = 0
     for event in run.events:
@@ -92,7 +94,7 @@ def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.Monk
     monkeypatch.setattr(preparation, "STEP_MAX_S", 0.2)
     reasons: list[str] = []
     monitor = LinearizabilityMonitor(Spinning(), Budget())
-    stopper = StopOnViolation(Onlooker(), monitor, reasons.append)
+    stopper = StopOnViolation(RecordingWatcher(), monitor, reasons.append)
     process = ProcessId(0)
     calls: list[Call] = [Write("x", 1), Write("x", 2), Read("x"), Read("x")]
     for op, call in enumerate(calls):

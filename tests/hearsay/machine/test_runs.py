@@ -167,7 +167,7 @@ def test_a_replay_is_not_called_identical_if_only_a_log_differs(project: Path) -
 
 
 @pytest.mark.parametrize(
-    ("change", "given", "said"),
+    ("change", "given", "message"),
     [
         ("mine.table = (1,)", "mine", "Mine.table is [1] here, but [] in the machine"),
         ("Mine.table = (1,)", "Mine", "Mine.table is [1] here"),
@@ -177,7 +177,7 @@ def test_a_replay_is_not_called_identical_if_only_a_log_differs(project: Path) -
     ],
 )
 def test_the_machine_never_tests_another_object_than_the_one_given(
-    project: Path, change: str, given: str, said: str
+    project: Path, change: str, given: str, message: str
 ) -> None:
     (project / "script.py").write_text(
         "import hearsay, system\n"
@@ -192,7 +192,7 @@ def test_the_machine_never_tests_another_object_than_the_one_given(
     )
     script = (sys.executable, "script.py")
     done = subprocess.run(script, cwd=project, capture_output=True, timeout=TIMEOUT_S, check=False)
-    assert said in (done.stdout + done.stderr).decode()
+    assert message in (done.stdout + done.stderr).decode()
 
 
 def test_the_seed_of_the_machine_shifts_the_faults_against_the_nodes_timers(project: Path) -> None:
@@ -236,8 +236,8 @@ def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) ->
         """print('{"f": "get", "key": "k0"}', file=file, flush=True)\n"""
         "print('answer', file.readline())\n"
     )
-    asking = f"{sys.executable} ask.py $N0 && ls $N0_DIRECTORY"
-    message = say(project, "replay", "--until", "failure", "--exec", asking, code=0)
+    requesting = f"{sys.executable} ask.py $N0 && ls $N0_DIRECTORY"
+    message = say(project, "replay", "--until", "failure", "--exec", requesting, code=0)
     assert all(it in message for it in ("identical", 'answer {"value"', "store.log"))
     assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
     assert "within 60 s" in say(project, "replay", "--until", "2", "--exec", "sleep 99", code=4)

@@ -47,7 +47,7 @@ def refusal(*arguments: str | Path) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize(
-    ("typed", "code", "said"),
+    ("typed", "code", "message"),
     [
         ("run --deterministic", 4, "hearsay kernel"),
         ("run --machine seed=1", 2, "add --deterministic"),
@@ -63,10 +63,10 @@ def refusal(*arguments: str | Path) -> tuple[int, str]:
         ("init --deterministic", 2, "add --ci"),
     ],
 )
-def test_one_clear_error(typed: str, code: int, said: str) -> None:
+def test_one_clear_error(typed: str, code: int, message: str) -> None:
     Path("elsewhere.py").write_text(SYSTEM)
     ended, error = refusal(*typed.split())
-    assert (ended, said in error) == (code, True), error
+    assert (ended, message in error) == (code, True), error
 
 
 def test_another_architecture_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -89,10 +89,10 @@ def test_missing_tools_are_named_with_their_packages(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(
-    ("is_archive", "said"), [(True, "finds no place.*7.2"), (False, "cannot unpack")]
+    ("is_archive", "message"), [(True, "finds no place.*7.2"), (False, "cannot unpack")]
 )
 def test_another_source_stops_the_build_and_leaves_nothing(
-    monkeypatch: pytest.MonkeyPatch, *, is_archive: bool, said: str
+    monkeypatch: pytest.MonkeyPatch, *, is_archive: bool, message: str
 ) -> None:
     monkeypatch.setattr(shutil, "which", str)
     Path("linux-2.6/arch/um/kernel").mkdir(parents=True)
@@ -101,7 +101,7 @@ def test_another_source_stops_the_build_and_leaves_nothing(
     if is_archive:
         with tarfile.open(source := Path("linux.tar"), "w") as archive:
             archive.add("linux-2.6")
-    with pytest.raises(BadInput, match=said):
+    with pytest.raises(BadInput, match=message):
         kernel.build_kernel(source, lambda *_: None)
     assert [path.name for path in kernel.kernel_path().parent.iterdir()] == ["lock"]
 

@@ -34,7 +34,7 @@ class Opened:
     page: Page
     complaints: list[str] = field(default_factory=list)
 
-    def ask(self, script: str, argument: object = None) -> Any:
+    def evaluate(self, script: str, argument: object = None) -> Any:
         return self.page.evaluate(script, argument)
 
     def text(self, selector: str) -> str:
@@ -42,13 +42,15 @@ class Opened:
 
     def settle(self) -> None:
         """Wait for two frames, after which everything due is painted."""
-        self.ask(
+        self.evaluate(
             "() => new Promise((go) => requestAnimationFrame(() => requestAnimationFrame(go)))"
         )
 
     def view(self) -> tuple[int, int]:
         """Return the start of the visible interval and its length, both in milliseconds."""
-        start, span = self.ask("() => [hearsay.overview.from / 1e6, hearsay.overview.span / 1e6]")
+        start, span = self.evaluate(
+            "() => [hearsay.overview.from / 1e6, hearsay.overview.span / 1e6]"
+        )
         return round(start), round(span)
 
     def point(self, plot: str, at_ns: float, y: float) -> tuple[float, float]:
@@ -57,7 +59,7 @@ class Opened:
         locator.scroll_into_view_if_needed()
         box = locator.bounding_box()
         assert box is not None
-        x = self.ask("([at, width]) => hearsay.overview.xOf(at, width)", [at_ns, box["width"]])
+        x = self.evaluate("([at, width]) => hearsay.overview.xOf(at, width)", [at_ns, box["width"]])
         return box["x"] + x, box["y"] + y
 
 

@@ -32,7 +32,7 @@ EVENTS = (
 )
 
 
-def life(
+def timeline_of(
     observations: Sequence[Observation],
     *statuses: tuple[int, Status],
     trace: Sequence[NodeEvent] = (),
@@ -57,21 +57,21 @@ def outages(cluster: ClusterTimeline) -> list[object]:
     return [node["down"] for node in nodes]
 
 
-def test_the_journal_alone_tells_when_a_node_was_down() -> None:
+def test_the_journal_alone_shows_when_a_node_was_down() -> None:
     down = [[10, 20, "kill"], [30, 50, "crash"], [70, 100, "exit status 3"]]
-    assert outages(life(())) == [down, []]
+    assert outages(timeline_of(())) == [down, []]
 
 
-def test_observations_tell_when_a_crash_really_came() -> None:
+def test_observations_show_when_a_crash_really_came() -> None:
     seen: list[Observation] = [Up(Nanos(at), "n0") for at in (1, 18, 48)]
     seen += [Down(Nanos(at), "n0") for at in (9, 41, 71)]
     down = [[9, 18, "kill"], [41, 48, "crash"], [71, 100, "exit status 3"]]
-    assert outages(life(sorted(seen, key=lambda each: each.time))) == [down, []]
+    assert outages(timeline_of(sorted(seen, key=lambda each: each.time))) == [down, []]
 
 
 def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() -> None:
     named = [Leading(Nanos(2), "n0"), Leading(Nanos(11), ""), Leading(Nanos(14), "n1")]
-    cluster = life(named, (3, Status(term=4)))
+    cluster = timeline_of(named, (3, Status(term=4)))
     assert cluster.roles["n0"] == (Point(2, "leader"), Point(11, NO_ROLE))
     assert cluster.terms == {"n0": (Point(3, 4),), "n1": ()}
     periods = [(led.node, led.since_ns, led.until_ns) for led in cluster.leaderships]
@@ -79,14 +79,14 @@ def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() ->
 
 
 def test_a_trace_of_roles_alone_comes_first_and_gets_its_outages_from_the_journal() -> None:
-    cluster = life((), (3, Status(role="follower")), trace=[RoleChanged(2, "leader", 1)])
+    cluster = timeline_of((), (3, Status(role="follower")), trace=[RoleChanged(2, "leader", 1)])
     assert cluster.roles["n0"] == (Point(0, NO_ROLE), Point(2, "leader"), Point(20, NO_ROLE))
-    assert outages(cluster) == outages(life(()))
+    assert outages(cluster) == outages(timeline_of(()))
 
 
 def test_a_polled_role_beats_the_named_leader_and_does_not_outlive_the_process() -> None:
     leads = Status(role="leader", term=1, commit_index=2**63)
-    cluster = life([Leading(Nanos(1), "n1")], (3, leads), (5, leads), (25, leads))
+    cluster = timeline_of([Leading(Nanos(1), "n1")], (3, leads), (5, leads), (25, leads))
     roles = [(point.at, point.value) for point in cluster.roles["n0"]]
     assert roles == [(0, NO_ROLE), (3, "leader"), (20, NO_ROLE), (25, "leader"), (50, NO_ROLE)]
     assert cluster.commit_points["n0"] == ()

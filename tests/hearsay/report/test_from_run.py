@@ -40,7 +40,7 @@ def test_a_simulated_run_is_asked_again_for_its_messages(
     assert any("answered" in trail for trail in routes.values())
 
 
-def test_where_other_code_simulated_it_traces_tell_what_they_can(
+def test_where_other_code_simulated_it_traces_show_what_they_can(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     analysis = analyze(stored[1], Budget())

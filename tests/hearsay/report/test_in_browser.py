@@ -68,7 +68,7 @@ def test_log_lines_are_shown_as_text_around_the_violation_and_can_be_filtered(sh
         tab.page.locator("#logs").scroll_into_view_if_needed()
         expect(tab.page.locator("#logs .violation")).to_be_in_viewport()
         assert markup in tab.text("#logs")
-        tab.ask("() => hearsay.pickMoment(1e9)")
+        tab.evaluate("() => hearsay.pickMoment(1e9)")
         tab.page.select_option("#logs-node", "n1")
         tab.page.fill("#logs-search", "> 5")
         assert " 51." in tab.text("#logs")
@@ -91,18 +91,18 @@ def test_a_report_opens_in_silence_and_asks_for_nothing(
     with show(make()) as tab:
         assert tab.complaints == []
         assert "pwned by script" not in tab.page.title()
-        assert tab.ask("() => typeof hearsay") == "object", "the script ran to its end"
+        assert tab.evaluate("() => typeof hearsay") == "object", "the script ran to its end"
         width = "() => document.documentElement.scrollWidth - document.documentElement.clientWidth"
-        assert tab.ask(width) == 0, "nothing reaches out of the window"
+        assert tab.evaluate(width) == 0, "nothing reaches out of the window"
 
 
 def test_every_plot_is_drawn(show: Show) -> None:
     with show(invalid_report()) as tab:
         for plot in PLOTS:
-            drawn = tab.page.locator(f"#{plot} canvas")
-            drawn.scroll_into_view_if_needed()
+            sampled = tab.page.locator(f"#{plot} canvas")
+            sampled.scroll_into_view_if_needed()
             tab.settle()
-            colours = tab.ask(
+            colours = tab.evaluate(
                 """(name) => {
                   const canvas = document.querySelector(`#${name} canvas`);
                   const { data } = canvas.getContext("2d")
@@ -126,19 +126,19 @@ def test_without_operations_the_nodes_are_still_shown(show: Show) -> None:
     with show(report_of(History(()), {}, cluster=cluster)) as tab:
         assert tab.complaints == []
         assert tab.page.locator("#cluster canvas").count() == 1
-        assert tab.ask("() => hearsay.overview.span") > 0
+        assert tab.evaluate("() => hearsay.overview.span") > 0
 
 
-def test_a_click_on_an_operation_tells_everything_about_it(show: Show) -> None:
+def test_a_click_on_an_operation_shows_everything_about_it(show: Show) -> None:
     report = invalid_report()
     history = report.history
     op = next(op for op in history.ops if isinstance(op.outcome, Ok) and op.invoked > 15 * SECOND)
     with show(report) as tab:
-        tab.ask(
+        tab.evaluate(
             "([from, to]) => hearsay.overview.show(from, to)", [op.invoked - 2e7, op.invoked + 4e7]
         )
         tab.settle()
-        row = tab.ask("(index) => hearsay.ops.lane[index]", op.index)
+        row = tab.evaluate("(index) => hearsay.ops.lane[index]", op.index)
         x, y = tab.point("#timeline", (op.invoked + op.completed) / 2, 6 + (row + 0.5) * lanes(tab))
         tab.page.mouse.move(x, y)
         assert f"#{op.index} · process {op.process} · ok" in tab.text("#tip")
@@ -180,10 +180,10 @@ def test_a_line_leads_through_the_operations_in_the_order_that_explains_them(sho
     with show(invalid_report()) as tab:
         tab.page.locator("[data-anomaly]").first.click()
         tab.settle()
-        with_line = tab.ask(dark)
+        with_line = tab.evaluate(dark)
         tab.page.keyboard.press("Escape")
         tab.settle()
-        assert with_line > tab.ask(dark)
+        assert with_line > tab.evaluate(dark)
 
 
 def test_selection_hides_nothing_where_there_is_room(show: Show) -> None:
@@ -236,11 +236,11 @@ def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) 
     report = valid_report()
     first, second, *_ = report.history.faults
     with show(report) as tab:
-        tab.ask("(at) => hearsay.pickMoment(at)", first.ended + 1_000_000)
+        tab.evaluate("(at) => hearsay.pickMoment(at)", first.ended + 1_000_000)
         details = tab.text("#picked")
         assert f"no fault was active; fault 1 ({first.kind} n0) ended 1.00 ms before" in details
         assert f"fault 2 ({second.kind} " in details
-        tab.ask("(at) => hearsay.pickMoment(at)", first.ended)
+        tab.evaluate("(at) => hearsay.pickMoment(at)", first.ended)
         assert f"fault 1 ({first.kind} n0) was active" in tab.text("#picked")
 
 
@@ -300,19 +300,19 @@ def test_activity_of_each_node_follows_the_moment(show: Show) -> None:
         cells = (
             "() => [...document.querySelectorAll('#picked tbody tr')].map((row) => row.innerText)"
         )
-        tab.ask("() => hearsay.pickMoment(10e9)")
-        n0, source, n1, n2 = tab.ask(cells)
+        tab.evaluate("() => hearsay.pickMoment(10e9)")
+        n0, source, n1, n2 = tab.evaluate(cells)
         assert "follower" in n0
         assert source == "copies its log from n1"
         assert "leader" in n1
         assert "down" in n2, "killed from 9.5 s to 11 s"
-        tab.ask("() => hearsay.pickMoment(14.5e9)")
-        n0, n1, _, _, source = tab.ask(cells)
+        tab.evaluate("() => hearsay.pickMoment(14.5e9)")
+        n0, n1, _, _, source = tab.evaluate(cells)
         assert "leader" in n0
         assert "paused" in n1
         assert source == "copies its log from n1"
-        tab.ask("() => hearsay.pickMoment(5e9)")
-        _, cut, *_ = tab.ask(cells)
+        tab.evaluate("() => hearsay.pickMoment(5e9)")
+        _, cut, *_ = tab.evaluate(cells)
         assert cut == "cut off from n1, n2"
 
 
@@ -361,7 +361,7 @@ def test_the_next_operation_is_one_that_passes_the_filter(show: Show) -> None:
         tab.page.keyboard.press("Escape")
         for key, index in zip("]]][", (*fitting[:3], fitting[1]), strict=True):
             tab.page.keyboard.press(key)
-            assert tab.ask("() => hearsay.ops.index[hearsay.picked.row]") == index
+            assert tab.evaluate("() => hearsay.ops.index[hearsay.picked.row]") == index
 
 
 def test_more_clients_than_fit_are_scrolled_through(show: Show) -> None:
@@ -371,15 +371,15 @@ def test_more_clients_than_fit_are_scrolled_through(show: Show) -> None:
         assert scroll.evaluate("(box) => box.scrollHeight > box.clientHeight + 500")
         scroll.evaluate("(box) => { box.scrollTop = 1e6; }")
         tab.settle()
-        row = tab.ask("() => hearsay.ops.lane.lastIndexOf(Math.max(...hearsay.ops.lane))")
-        at = tab.ask("(row) => hearsay.ops.invoked[row]", row)
-        tab.ask("(at) => hearsay.overview.show(at - 1e6, at + 2e6)", at)
+        row = tab.evaluate("() => hearsay.ops.lane.lastIndexOf(Math.max(...hearsay.ops.lane))")
+        at = tab.evaluate("(row) => hearsay.ops.invoked[row]", row)
+        tab.evaluate("(at) => hearsay.overview.show(at - 1e6, at + 2e6)", at)
         tab.settle()
         x, _ = tab.point("#timeline", at, 0)
         box = tab.page.locator("#timeline canvas").bounding_box()
         assert box is not None
         tab.page.mouse.move(x + 1, box["y"] + box["height"] - 22 - 4)
-        index = tab.ask("(row) => hearsay.ops.index[row]", row)
+        index = tab.evaluate("(row) => hearsay.ops.index[row]", row)
         assert f"#{index} " in tab.text("#tip")
         assert tab.complaints == []
 
@@ -400,7 +400,7 @@ def test_a_wheel_scrolls_the_page_unless_the_plot_was_chosen(show: Show) -> None
 
 def test_dragging_moves_and_two_fingers_zoom_every_plot(show: Show) -> None:
     with show(valid_report(), has_touch=True) as tab:
-        tab.ask("() => hearsay.overview.show(10e9, 20e9)")
+        tab.evaluate("() => hearsay.overview.show(10e9, 20e9)")
         x, y = tab.point("#latency", 15e9, 100)
         tab.page.mouse.move(x, y)
         tab.page.mouse.down()
@@ -409,7 +409,7 @@ def test_dragging_moves_and_two_fingers_zoom_every_plot(show: Show) -> None:
         start, span = tab.view()
         assert span == 10_000
         assert start > 11_000
-        tab.ask(
+        tab.evaluate(
             """(name) => {
               const plot = document.getElementById(name), box = plot.getBoundingClientRect();
               const touch = (kind, pointerId, x) => plot.dispatchEvent(new PointerEvent(kind, {
@@ -450,17 +450,17 @@ def test_everything_can_be_done_with_keys(show: Show) -> None:
         keys.press("ArrowRight")
         assert tab.view()[0] > start
         keys.press("ArrowDown")
-        row = tab.ask("() => hearsay.picked.row")
-        lane = tab.ask("(row) => hearsay.ops.lane[row]", row)
+        row = tab.evaluate("() => hearsay.picked.row")
+        lane = tab.evaluate("(row) => hearsay.ops.lane[row]", row)
         keys.press("ArrowRight")
-        after = tab.ask("() => hearsay.picked.row")
+        after = tab.evaluate("() => hearsay.picked.row")
         assert after > row
-        assert tab.ask("(row) => hearsay.ops.lane[row]", after) == lane
+        assert tab.evaluate("(row) => hearsay.ops.lane[row]", after) == lane
         keys.press("ArrowDown" if lane == 0 else "ArrowUp")
-        below = tab.ask("() => hearsay.ops.lane[hearsay.picked.row]")
+        below = tab.evaluate("() => hearsay.ops.lane[hearsay.picked.row]")
         assert abs(below - lane) == 1
         keys.press("/")
-        assert tab.ask("() => document.activeElement.id") == "search"
+        assert tab.evaluate("() => document.activeElement.id") == "search"
         keys.type("k1")
         assert tab.text("#filtered")
         keys.press("Escape")
@@ -474,7 +474,7 @@ def test_the_command_can_be_copied(show: Show) -> None:
     with show(report, permissions=["clipboard-read", "clipboard-write"]) as tab:
         tab.page.click("[data-copy=replay]")
         expect(tab.page.locator("[data-copy=replay]")).to_have_text("copied")
-        assert tab.ask("() => navigator.clipboard.readText()") == report.replay_command
+        assert tab.evaluate("() => navigator.clipboard.readText()") == report.replay_command
 
 
 def test_charts_follow_the_chosen_function(show: Show) -> None:
@@ -494,8 +494,8 @@ def test_charts_follow_the_chosen_function(show: Show) -> None:
 
 def test_the_page_follows_the_colour_scheme(show: Show) -> None:
     def looks(tab: Opened) -> tuple[str, int]:
-        paper = tab.ask("() => getComputedStyle(document.body).backgroundColor")
-        label = tab.ask(
+        paper = tab.evaluate("() => getComputedStyle(document.body).backgroundColor")
+        label = tab.evaluate(
             "() => getComputedStyle(document.documentElement).getPropertyValue('--ink')"
         )
         return paper, int(label.strip()[1:3], 16)
@@ -505,10 +505,10 @@ def test_the_page_follows_the_colour_scheme(show: Show) -> None:
         light = looks(tab)[1]
         tab.page.locator("#cluster").scroll_into_view_if_needed()
         picture = "() => document.querySelector('#cluster canvas').toDataURL()"
-        before = tab.ask(picture)
+        before = tab.evaluate(picture)
         tab.page.emulate_media(color_scheme="dark")
         tab.settle()
-        assert tab.ask(picture) != before, "painted again in other colours"
+        assert tab.evaluate(picture) != before, "painted again in other colours"
         assert looks(tab)[1] > light + 100
 
 
@@ -516,7 +516,7 @@ def test_report_prints_in_light_colours_without_its_controls(show: Show) -> None
     with show(invalid_report(), color_scheme="dark") as tab:
         tab.page.emulate_media(media="print")
         assert tab.page.locator(".toolbar").is_hidden()
-        assert tab.ask("() => getComputedStyle(document.body).backgroundColor") == (
+        assert tab.evaluate("() => getComputedStyle(document.body).backgroundColor") == (
             "rgb(255, 255, 255)"
         )
         printed = tab.page.pdf()
@@ -527,13 +527,13 @@ def test_report_prints_in_light_colours_without_its_controls(show: Show) -> None
 def test_report_respects_reduced_motion(show: Show) -> None:
     with show(invalid_report(), reduced_motion="reduce") as tab:
         tab.page.locator("[data-anomaly]").first.click()
-        top = tab.ask("() => document.getElementById('over-time').getBoundingClientRect().top")
+        top = tab.evaluate("() => document.getElementById('over-time').getBoundingClientRect().top")
         assert abs(top) < 60
 
 
-def test_messages_are_told_where_the_pointer_is(show: Show) -> None:
+def test_messages_are_reported_where_the_pointer_is(show: Show) -> None:
     with show(invalid_report()) as tab:
-        tab.ask("() => hearsay.closeUp.show(17.5e9, 17.52e9)")
+        tab.evaluate("() => hearsay.closeUp.show(17.5e9, 17.52e9)")
         tab.settle()
         plot = tab.page.locator("#messages")
         plot.scroll_into_view_if_needed()

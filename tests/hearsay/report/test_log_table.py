@@ -8,7 +8,7 @@ from hearsay.histories.history import History
 from hearsay.report.log_diff import log_diff_lines, log_diff_rows
 from hearsay.report.page import render
 from hearsay.report.text import explanation_lines, failure_lines
-from tests.checker.raft.scripts import cluster, found, healthy, judge
+from tests.checker.raft.scripts import cluster, found, healthy, run_check
 from tests.hearsay.report.synthetic import report_of
 
 
@@ -23,7 +23,7 @@ def test_logs_that_do_not_match_are_shown_where_they_part_and_where_they_meet_ag
     for node, second in ((n0, 1), (n1, 2)):
         for term in (1, *[second] * 5, 3):
             node.append(term, 7)
-    anomaly = found(judge(n0, n1, n2), "log matching")
+    anomaly = found(run_check(n0, n1, n2), "log matching")
     assert anomaly.logs is not None
     table = log_diff_lines(anomaly.logs)
     assert table == [
@@ -45,7 +45,7 @@ def test_logs_that_do_not_match_are_shown_where_they_part_and_where_they_meet_ag
 def test_a_lost_entry_is_shown_as_absent() -> None:
     n0, n1, n2 = healthy()
     n1.truncate(3)
-    index, _, after = _marked(found(judge(n0, n1, n2), "committed entries are never truncated"))
+    index, _, after = _marked(found(run_check(n0, n1, n2), "committed entries are never truncated"))
     assert (index, after) == ("3", "no entry")
 
 
@@ -54,7 +54,7 @@ def test_a_leader_without_a_committed_entry_is_shown_beside_it() -> None:
     n0.append(1, 71)
     n0.commit_to(4, leads=True)
     n2.lead(2, n1)
-    anomaly = found(judge(n0, n1, n2), "leader completeness")
+    anomaly = found(run_check(n0, n1, n2), "leader completeness")
     assert _marked(anomaly) == ("4", "term 1  71", "no entry")
 
 
@@ -64,7 +64,7 @@ def test_different_applied_entries_are_shown_side_by_side() -> None:
         node.append(1, digest)
         node.commit_to(1)
         node.apply()
-    anomaly = found(judge(n0, n1, n2), "state-machine safety")
+    anomaly = found(run_check(n0, n1, n2), "state-machine safety")
     assert _marked(anomaly) == ("1", "term 1  5", "term 1  6")
 
 

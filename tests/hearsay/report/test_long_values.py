@@ -38,7 +38,7 @@ def _history(verb: str, lines: tuple[str, ...]) -> History:
 
 
 @pytest.mark.parametrize(
-    ("verb", "lines", "said", "shown"),
+    ("verb", "lines", "message", "shown"),
     [
         ("append", (_read(_without(110)),), "a list without 110", "139] (without 110)"),
         ("append", (_read(SWAPPED),), "111 before 110", "109, 111, 110, 112"),
@@ -56,8 +56,8 @@ def _history(verb: str, lines: tuple[str, ...]) -> History:
         ("add", (REMOVAL, _read(_without(110, 112))), "a set without 112", "(without 112)"),
     ],
 )
-def test_a_wrong_read_is_told_by_its_wrong_element(
-    verb: str, lines: tuple[str, ...], said: str, shown: str
+def test_a_wrong_read_is_reported_by_its_wrong_element(
+    verb: str, lines: tuple[str, ...], message: str, shown: str
 ) -> None:
     history = _history(verb, lines)
     verdict = check(history, AppendList()) if verb == "append" else check(history, SetModel())
@@ -66,16 +66,16 @@ def test_a_wrong_read_is_told_by_its_wrong_element(
     verdicts: dict[str, Verdict] = {"linearizable": verdict}
     text = "\n".join(explanation_lines(verdicts, history))
     page = render(report_of(history, verdicts)).partition('id="over-time"')[0]
-    for told in (text, page):
-        assert said in told
-        assert shown in told
-        assert "124, 125" not in told
+    for output in (text, page):
+        assert message in output
+        assert shown in output
+        assert "124, 125" not in output
 
 
-def test_lawful_long_reads_are_not_blamed_for_a_later_wrong_answer() -> None:
-    lawful = (_read(ALL, 550), REMOVAL, _read(_without(110)), "1: add k 110 [800, 801]")
-    assert isinstance(check(_history("add", lawful), SetModel()), Valid)
-    history = _history("add", (*lawful, _read(ALL, 850), "3: contains k 120 -> false [900, 901]"))
+def test_legal_long_reads_are_not_blamed_for_a_later_wrong_answer() -> None:
+    valid = (_read(ALL, 550), REMOVAL, _read(_without(110)), "1: add k 110 [800, 801]")
+    assert isinstance(check(_history("add", valid), SetModel()), Valid)
+    history = _history("add", (*valid, _read(ALL, 850), "3: contains k 120 -> false [900, 901]"))
     verdict = check(history, SetModel())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].culprit == history.ops[-1].index
@@ -107,7 +107,7 @@ def test_a_log_is_shown_around_the_entry_in_which_two_reads_differ() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seen", "said"),
+    ("seen", "message"),
     [
         (_without(110), "lacks 110"),
         (ALL[:30], "lacks 130, 131, 132 and 7 more"),
@@ -116,8 +116,8 @@ def test_a_log_is_shown_around_the_entry_in_which_two_reads_differ() -> None:
         (SWAPPED, "has 111 at position 11, not 110"),
     ],
 )
-def test_a_difference_names_the_elements(seen: list[int], said: str) -> None:
-    assert describe_difference(seen, ALL) == said
+def test_a_difference_names_the_elements(seen: list[int], message: str) -> None:
+    assert describe_difference(seen, ALL) == message
 
 
 def test_a_short_list_is_printed_whole() -> None:

@@ -39,7 +39,7 @@ def run(tmp_path: Path) -> RunDirectory:
     return stored(tmp_path, RunOptions(seed=1), Invalid((LOST,)))
 
 
-def told(
+def narrated(
     run: RunDirectory,
     anomaly: Anomaly = LOST,
     history: History = HISTORY,
@@ -53,7 +53,7 @@ def told(
 def test_it_has_what_may_have_changed_the_key_between_the_ends_of_the_proof(
     run: RunDirectory,
 ) -> None:
-    narrative = told(run)
+    narrative = narrated(run)
     assert narrative.title == "What happened on s from 1.000 s to 5.100 s"
     assert [(line.op, line.is_proof) for line in narrative.lines] == [
         (1, True),
@@ -75,7 +75,7 @@ def test_it_has_restarts_and_log_lines_in_which_proxies_have_names(run: RunDirec
         LogSize(Nanos(4 * SECOND), "n1", len(early + line)),
     )
     run.observations.write_bytes(msgspec.json.Encoder().encode_lines(observations))
-    assert [line.text for line in told(run).lines if line.who == "n1"] == [
+    assert [line.text for line in narrated(run).lines if line.who == "n1"] == [
         "its process ended",
         "its process started",
         "dial 127.0.0.1:40123[n0] failed, port=40123[n0], pid 40123, x:40124",
@@ -88,7 +88,7 @@ def test_it_has_the_messages_that_name_a_lost_element(run: RunDirectory) -> None
             record.write(
                 sent_ns=2 * SECOND, arrived_ns=None, source="n0", target=target, kind="", body=body
             )
-    assert [(it.text, it.is_proof) for it in told(run).lines if it.source == "messages"] == [
+    assert [(it.text, it.is_proof) for it in narrated(run).lines if it.source == "messages"] == [
         ("n0 to n1, lost: [7]", True),
         ("n0 to n2, lost: [7]", False),
     ]
@@ -98,13 +98,15 @@ def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirect
     trace: list[NodeEvent] = [TermAdopted(at=term * SECOND, term=term) for term in range(1, 20)]
     trace.insert(8, RoleChanged(at=8 * SECOND + 1, role="leader", term=8))
     broken = Anomaly("terms never go back", "", since=SECOND, at=19 * SECOND, nodes=("n1",))
-    shown = [(line.at // SECOND, line.is_proof) for line in told(run, broken, trace=trace).lines]
+    shown = [
+        (line.at // SECOND, line.is_proof) for line in narrated(run, broken, trace=trace).lines
+    ]
     assert shown == [(1, True), (8, False), (16, False), (17, False), (18, False), (19, True)]
 
 
 def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -> None:
     history = parse_history("\n".join(f"0: write x {n} [{n} s, {n}.5 s]" for n in range(1, 500)))
-    narrative = told(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
+    narrative = narrated(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
     lines = abridged(narrative).lines
     assert (len(narrative.lines), len(lines)) == (499, 17)
     assert [line.op for line in lines if line.is_proof] == [0, 250, 498]

@@ -253,7 +253,7 @@ def test_evidence_that_is_not_in_the_history_is_named_and_does_no_harm() -> None
 
 
 @pytest.mark.parametrize(
-    ("verdict", "sentence"),
+    ("verdict", "message"),
     [
         (valid("note"), "Nothing wrong was found in 0 operations under 0 faults."),
         (
@@ -262,8 +262,8 @@ def test_evidence_that_is_not_in_the_history_is_named_and_does_no_harm() -> None
         ),
     ],
 )
-def test_the_verdict_is_one_sentence(verdict: Valid | Inconclusive, sentence: str) -> None:
-    assert headline(report_of(History(()), {"a": verdict}), ()) == sentence
+def test_the_verdict_is_one_message(verdict: Valid | Inconclusive, message: str) -> None:
+    assert headline(report_of(History(()), {"a": verdict}), ()) == message
 
 
 def test_a_page_that_cannot_be_made_raises_report_error_and_names_the_run() -> None:
@@ -282,7 +282,7 @@ def test_a_page_that_cannot_be_made_raises_report_error_and_names_the_run() -> N
         render(broken)
 
 
-def test_lives_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> None:
+def test_timelines_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() -> None:
     cluster = ClusterTimeline(
         leaderships=(),
         boots=(Boot(node="n0", at=-7, incarnation=1, term=0),),

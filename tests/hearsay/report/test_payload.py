@@ -232,7 +232,9 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
         ("kill", "leader", ""),
     ],
 )
-def test_degraded_links_are_told_from_cut_ones(kind: str, detail: str, degrades: str) -> None:
+def test_degraded_links_are_distinguished_from_cut_ones(
+    kind: str, detail: str, degrades: str
+) -> None:
     began = FaultBegan(time=Nanos(1), fault=0, kind=kind, nodes=("n0",), detail=detail)
     (shown,) = faults_payload(pair_events([began]).faults, end_ns=9)
     assert shown["degrades"] == degrades

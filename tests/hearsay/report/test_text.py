@@ -49,7 +49,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
     ]
 
 
-def test_a_screen_has_few_lines_and_cuts_no_sentence() -> None:
+def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
     long = "and so on, " * 200 + "to the end"
     large = replace(
         anomaly("nonlinearizable", *range(40), details=("d" * 999,) * 99),
@@ -89,7 +89,7 @@ def test_faults_without_effect_are_named_and_the_others_counted() -> None:
     assert last == "  ... and 2 more faults had no effect"
 
 
-def test_a_valid_verdict_tells_what_each_checker_has_judged() -> None:
+def test_a_valid_verdict_shows_what_each_checker_has_checked() -> None:
     result = {"reads": valid("3 reads"), "raft": valid("9 events")}
     assert list(explanation_lines(result, HISTORY)) == ["  reads: 3 reads", "  raft: 9 events"]
     assert not list(verdict_lines(result, HISTORY))

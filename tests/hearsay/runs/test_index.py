@@ -32,11 +32,11 @@ def stored(
     changed = replace(record(), options=options, command=options.command(), started=started)
     run = RunStore(root).create(replace(changed, campaign=campaign))
     if verdict is not None:
-        judge(root, run, verdict)
+        run_check(root, run, verdict)
     return run
 
 
-def judge(root: Path, run: RunDirectory, verdict: Verdict) -> None:
+def run_check(root: Path, run: RunDirectory, verdict: Verdict) -> None:
     write_verdicts(run.verdict, {"checker": verdict})
     RunStore(root).record_verdict(run, verdict)
 
@@ -154,10 +154,10 @@ def test_an_index_that_has_seen_all_follows_every_change(store: Path) -> None:
         fresh = stored(store, RunOptions(seed=5), None)
         assert index.refresh() == 1
         assert index.search(RunFilter(verdict="not judged", workload="register"))[0].seed == 5
-        judge(store, fresh, valid())
+        run_check(store, fresh, valid())
         assert index.refresh() == 1
         assert len(index.search(RunFilter(verdict="valid"))) == 2
-        judge(store, fresh, INVALID)
+        run_check(store, fresh, INVALID)
         assert index.refresh() == 1
         assert len(index.search(RunFilter(verdict="invalid"))) == 2
         shutil.rmtree(fresh.path)
@@ -189,7 +189,7 @@ def test_a_rebuilt_index_is_the_same(store: Path) -> None:
 
 
 @pytest.mark.parametrize("damage", ["garbage", "other layout", "gone"])
-def test_a_damaged_index_is_made_anew(store: Path, damage: str) -> None:
+def test_a_damaged_index_is_made_afresh(store: Path, damage: str) -> None:
     before = search_runs(store)
     path = store / FILE_NAME
     if damage == "garbage":

@@ -36,9 +36,9 @@ def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() 
     commands = typer.main.get_command(app)
     requested = list(numeric_options(commands))
     assert len(requested) > 30
-    for words in requested:
-        with pytest.raises(BadInput, match=f"^{words[-2]}: '?{words[-1]}'? is "):
-            commands.main(words, standalone_mode=False)
+    for args in requested:
+        with pytest.raises(BadInput, match=f"^{args[-2]}: '?{args[-1]}'? is "):
+            commands.main(args, standalone_mode=False)
 
 
 @pytest.mark.parametrize(

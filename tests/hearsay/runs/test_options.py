@@ -62,17 +62,17 @@ def test_the_replay_command_says_every_choice() -> None:
 
 def test_commands_and_campaigns_take_the_same_options() -> None:
     commands = get_command(app).commands  # type: ignore[attr-defined]
-    drawn = {one.identifier for one in OPTIONS.values() if not one.only_live} - {"seed"}
+    sampled = {one.identifier for one in OPTIONS.values() if not one.only_live} - {"seed"}
     assert {one.name for one in commands["run"].params} >= TYPED
-    assert drawn <= {one.name for one in commands["simulate"].params}
+    assert sampled <= {one.name for one in commands["simulate"].params}
     assert {*TYPED} - {"seed"} <= {*Matrix.__struct_fields__}
 
 
 def test_a_new_option_is_parsed_as_it_declares() -> None:
-    calm = RunOption(help="", name="calm", parser=SECONDS)
-    assert (calm.input_type, calm.parse("4s", {})) == (float | str, 4)
+    without_faults = RunOption(help="", name="calm", parser=SECONDS)
+    assert (without_faults.input_type, without_faults.parse("4s", {})) == (float | str, 4)
     with pytest.raises(BadInput, match="--calm"):
-        calm.parse("soon", {})
+        without_faults.parse("soon", {})
 
 
 class Bursting(GossipRaft):

@@ -33,7 +33,7 @@ def test_a_process_that_ends_by_itself_ends_the_work() -> None:
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_a_lost_process_is_replaced_and_its_item_told_of(jobs: int) -> None:
+def test_a_lost_process_is_replaced_and_its_item_reported(jobs: int) -> None:
     losses: list[str] = []
 
     def lost(item: int, ended: WorkerDied) -> int:

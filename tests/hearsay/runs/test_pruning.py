@@ -49,15 +49,15 @@ def test_valid_runs_go_and_failures_stay(store: Path) -> None:
 
 
 def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
-    unjudged = RunFilter(verdict="not judged")
-    (run,) = search_runs(store, unjudged)
-    assert prune(store, unjudged, keep=0) == []
+    unchecked = RunFilter(verdict="not judged")
+    (run,) = search_runs(store, unchecked)
+    assert prune(store, unchecked, keep=0) == []
     files = [path for path in (store / run.name).rglob("*") if path.is_file()]
     long_ago = files[0].stat().st_mtime - 2 * ABANDONED_S
     for path in files:
         os.utime(path, (long_ago, long_ago))
     os.utime(files[0])
-    assert prune(store, unjudged, keep=0) == [], "one file has just changed"
+    assert prune(store, unchecked, keep=0) == [], "one file has just changed"
     os.utime(files[0], (long_ago, long_ago))
     assert [run.seed for run in prune(store, RunFilter(), keep=3)] == [1, 4]
 
@@ -68,6 +68,6 @@ def test_only_as_many_go_as_are_too_large(store: Path) -> None:
     assert [run.seed for run in deleted] == [1, 5]
 
 
-def test_failures_go_if_their_verdict_is_asked_for(store: Path) -> None:
+def test_failures_go_if_their_verdict_is_requested(store: Path) -> None:
     assert [run.seed for run in prune(store, RunFilter(verdict="invalid"), keep=0)] == [2]
     assert seeds(store) == [1, 3, 4, 5, 6, 7]

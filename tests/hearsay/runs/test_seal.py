@@ -60,7 +60,7 @@ def test_a_trace_that_is_not_whole_is_evidence_of_nothing(
     )
 
 
-def test_a_run_elsewhere_is_judged_and_no_link_leads_to_it(
+def test_a_run_elsewhere_is_checked_and_no_link_leads_to_it(
     whole: RunDirectory, tmp_path: Path
 ) -> None:
     store = RunStore(tmp_path / "none")

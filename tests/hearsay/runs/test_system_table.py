@@ -91,5 +91,5 @@ def test_table_names_every_bundled_system_and_only_what_exists() -> None:
     assert all(map(resolve_name, (entry.replay, entry.futures)))
 
 
-def test_reads_that_can_be_asked_for_are_those_of_the_built_in_cluster() -> None:
+def test_reads_that_can_be_requested_are_those_of_the_built_in_cluster() -> None:
     assert {it for reads in READ_MODES for it in consistencies_of(reads)} == set(Consistency)

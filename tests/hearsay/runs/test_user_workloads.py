@@ -135,13 +135,13 @@ def test_unlisted_name_is_refused_with_the_list() -> None:
         options_of(workload="bank")
 
 
-def test_workload_in_a_file_is_repeated_by_its_place(file: Path) -> None:
+def test_workload_in_a_file_is_repeated_by_its_import_path(file: Path) -> None:
     options = live_options(1, parse_options({"workload": "tickets.py:Tickets"}))
     assert f"--workload {file}:Tickets " in options.command()
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "message"),
     [
         ("checkers = ()", "neither a model nor checkers"),
         ("checkers = tickets_are_small", "not a tuple of functions"),
@@ -153,13 +153,13 @@ def test_workload_in_a_file_is_repeated_by_its_place(file: Path) -> None:
         ("model = property(lambda self: 1 / 0)", r"ZeroDivisionError.*tickets\.py:\d+"),
     ],
 )
-def test_incomplete_workload_is_refused(file: Path, change: str, said: str) -> None:
+def test_incomplete_workload_is_refused(file: Path, change: str, message: str) -> None:
     file.write_text(f"{SOURCE}\nclass Wrong(Tickets):\n    {change}\n")
-    with pytest.raises(UserCodeFailed, match=said):
+    with pytest.raises(UserCodeFailed, match=message):
         parse_options({"workload": "tickets.py:Wrong"})
 
 
-def test_run_is_judged_again_by_the_file_that_it_names(
+def test_run_is_checked_again_by_the_file_that_it_names(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, message = run("--set", "answer=Ok(10)")
@@ -233,7 +233,7 @@ def hang(*_: object) -> Iterable[Any]:
 
 
 @pytest.mark.parametrize(
-    ("members", "said"),
+    ("members", "message"),
     [
         ({"calls": lambda *_: sys.exit()}, "raised SystemExit"),
         ({"calls": lambda *_: None}, "not iterable"),
@@ -244,11 +244,11 @@ def hang(*_: object) -> Iterable[Any]:
     ],
 )
 def test_mistake_in_a_generator_is_blamed_on_its_line(
-    members: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
+    members: dict[str, Any], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("hearsay.system_under_test.user_code.generator.STEP_MAX_S", 0.2)
     context = Context(Nanos(0), (ProcessId(0),), 1)
-    with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
+    with pytest.raises(UserCodeFailed, match=rf"{message}.*test_user_workloads\.py:\d+"):
         generator_of(own(**members), random.Random(1)).next(context)
 
 
@@ -312,7 +312,7 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
 
 
 @pytest.mark.parametrize(
-    ("checker", "said"),
+    ("checker", "message"),
     [
         (lambda _: sys.exit(), "raised SystemExit"),
         (lambda _: None, "returned None"),
@@ -324,10 +324,10 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
     ],
 )
 def test_mistake_in_a_checker_is_no_verdict(
-    checker: Any, said: str, monkeypatch: pytest.MonkeyPatch
+    checker: Any, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(function_checker, "TIMEOUT_S", 0.2)
-    with pytest.raises(UserCodeFailed, match=rf"{said}.*test_user_workloads\.py:\d+"):
+    with pytest.raises(UserCodeFailed, match=rf"{message}.*test_user_workloads\.py:\d+"):
         verdict_of(checker)
 
 

@@ -23,7 +23,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.web.app import create_app
 from hearsay.web.progress import ProgressReader
 from tests.checker.verdicts import valid
-from tests.hearsay.runs.test_index import judge, stored
+from tests.hearsay.runs.test_index import run_check, stored
 
 HOSTILE = "<script>alert(1)</script><img src=x onerror=alert(2)>\x00\u202e'\""
 SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Not a real key.
@@ -39,11 +39,11 @@ class Client:
     def request(
         self, method: str, path: str, headers: Mapping[str, str] | None = None
     ) -> httpx.Response:
-        async def ask() -> httpx.Response:
+        async def request() -> httpx.Response:
             async with httpx.AsyncClient(transport=self._transport, base_url=self._url) as client:
                 return await client.request(method, path, headers=headers)
 
-        return asyncio.run(ask())
+        return asyncio.run(request())
 
     def get(self, path: str, headers: Mapping[str, str] | None = None) -> httpx.Response:
         return self.request("GET", path, headers)
@@ -78,12 +78,12 @@ def finished(root: Path, seed: int, **given: object) -> RunDirectory:
 @pytest.fixture
 def store(tmp_path: Path) -> Path:
     root = tmp_path / "runs"
-    judge(root, finished(root, 1), valid("2 keys"))
+    run_check(root, finished(root, 1), valid("2 keys"))
     wrong = finished(root, 2, bug="stale-read", faults=("kill",))
     anomaly = Anomaly(
         kind="lost", source="s", evidence=(1,), explanation=HOSTILE, diagnosis=f"n1 {HOSTILE}"
     )
-    judge(root, wrong, Invalid((anomaly,)))
+    run_check(root, wrong, Invalid((anomaly,)))
     wrong.report.write_text("<script>report()</script>")
     keys = wrong.path / "certificates"  # As a user's system might make them.
     keys.mkdir()
@@ -104,10 +104,10 @@ def name_of(store: Path, seed: int) -> str:
 
 
 def test_runs_that_failed_are_listed_first_and_can_be_filtered(client: Client, store: Path) -> None:
-    judge(store, finished(store, 3), valid())
+    run_check(store, finished(store, 3), valid())
     listed = client.get("/").text
-    places = [listed.index(name_of(store, seed)) for seed in (2, 3, 1)]
-    assert places == sorted(places), "then the newest"
+    positions = [listed.index(name_of(store, seed)) for seed in (2, 3, 1)]
+    assert positions == sorted(positions), "then the newest"
     assert "3 runs" in listed
     for query, expected in (
         ("verdict=valid", {1, 3}),
@@ -143,7 +143,7 @@ def test_there_is_no_page_of_that_number(client: Client, number: str) -> None:
 
 def test_a_run_is_shown_with_all_that_is_known_of_it(client: Client, store: Path) -> None:
     page = client.get(f"/runs/{name_of(store, 2)}").text
-    for words in (
+    for text in (
         "stale-read",
         "lost",
         "kill",
@@ -151,7 +151,7 @@ def test_a_run_is_shown_with_all_that_is_known_of_it(client: Client, store: Path
         "hearsay run --faults kill",
         '<th class="number">ok</th>',
     ):
-        assert words in page
+        assert text in page
     assert f"/store/{name_of(store, 2)}/report.html" in page
     assert "certificates" not in page
     assert client.get("/runs/register/latest-failed").status_code == 404
@@ -168,26 +168,26 @@ def test_two_runs_are_compared(client: Client, store: Path) -> None:
 
 
 def test_logs_are_read_line_by_line_and_searched(client: Client, store: Path) -> None:
-    place = f"/runs/{name_of(store, 2)}/lines/nodes/n0/server.log"
-    page = client.get(place).text
+    url = f"/runs/{name_of(store, 2)}/lines/nodes/n0/server.log"
+    page = client.get(url).text
     assert "first line" in page
     assert "last line" in page
-    page = client.get(f"{place}?text=last&from=2").text
+    page = client.get(f"{url}?text=last&from=2").text
     assert "first line" not in page
     assert "last line" in page
-    assert client.get(f"{place}?from=0").status_code == 400
-    assert client.get(f"{place}?from=x").status_code == 400
+    assert client.get(f"{url}?from=0").status_code == 400
+    assert client.get(f"{url}?from=x").status_code == 400
 
 
 def test_many_lines_come_in_parts(client: Client, store: Path) -> None:
     log = store / name_of(store, 1) / "nodes" / "n0" / "server.log"
     log.write_text("".join(f"line {n}!\n" for n in range(1, 901)))
-    place = f"/runs/{name_of(store, 1)}/lines/nodes/n0/server.log"
-    page = client.get(place).text
+    url = f"/runs/{name_of(store, 1)}/lines/nodes/n0/server.log"
+    page = client.get(url).text
     assert "line 400!" in page
     assert "line 401!" not in page
     assert "from=401" in page
-    assert "line 401!" in client.get(f"{place}?from=401").text
+    assert "line 401!" in client.get(f"{url}?from=401").text
 
 
 def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path) -> None:
@@ -209,7 +209,7 @@ def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path)
 
 
 @pytest.mark.parametrize(
-    "place",
+    "url",
     [
         "../outside.txt",
         "..%2foutside.txt",
@@ -228,11 +228,11 @@ def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path)
     ],
 )
 def test_no_path_leads_to_what_is_not_meant_to_be_seen(
-    client: Client, store: Path, place: str
+    client: Client, store: Path, url: str
 ) -> None:
     run = name_of(store, 2)
     client.get("/")  # This creates the index.
-    for path in (f"/store/{place.format(run=run)}", f"/runs/{run}/lines/{place.format(run='.')}"):
+    for path in (f"/store/{url.format(run=run)}", f"/runs/{run}/lines/{url.format(run='.')}"):
         answer = client.get(path)
         assert SECRET not in answer.text
         assert answer.status_code in {400, 404}, path
@@ -278,7 +278,7 @@ def test_nothing_can_be_changed(client: Client) -> None:
         assert client.request(method, "/").status_code == 405
 
 
-def test_a_run_under_way_tells_of_itself_until_it_is_judged(client: Client, store: Path) -> None:
+def test_a_run_under_way_reports_itself_until_it_is_checked(client: Client, store: Path) -> None:
     run = stored(store, RunOptions(seed=7), None)
     name = name_of(store, 7)
     trace = run.nodes / "n0" / "trace.jsonl"
@@ -288,7 +288,7 @@ def test_a_run_under_way_tells_of_itself_until_it_is_judged(client: Client, stor
         page = client.get(f"/runs/{name}").text
         assert f'data-events="/runs/{name}/events"' in page
         assert "running" in client.get("/").text
-        judge(store, run, valid())
+        run_check(store, run, valid())
     events = client.get(f"/runs/{name}/events").text
     assert events.startswith(
         'data: {"time":1500,"ok":2,"failed":0,"unknown":0,"leader":"n0, term 4"'

@@ -16,7 +16,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from tests.checker.verdicts import valid
 from tests.commands import command
-from tests.hearsay.runs.test_index import judge, stored
+from tests.hearsay.runs.test_index import run_check, stored
 from tests.hearsay.web.test_app import finished, journal_of, name_of, store
 from tests.processes import ROOT
 
@@ -42,15 +42,15 @@ def address(store: Path) -> Iterator[str]:
 def page(request: pytest.FixtureRequest, address: str) -> Iterator[Page]:
     chromium = shutil.which("chromium") or shutil.which("google-chrome")
     assert chromium, "browser tests were asked for, but there is no chromium on the PATH"
-    said: list[str] = []
+    messages: list[str] = []
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--no-sandbox"])
         page = browser.new_page(base_url=address, color_scheme=request.param)
-        page.on("console", lambda message: said.append(message.text))
-        page.on("pageerror", lambda error: said.append(str(error)))
+        page.on("console", lambda message: messages.append(message.text))
+        page.on("pageerror", lambda error: messages.append(str(error)))
         yield page
         browser.close()
-    assert said == [], "nothing is refused by the policy of the pages, and no script fails"
+    assert messages == [], "nothing is refused by the policy of the pages, and no script fails"
 
 
 def test_a_failing_run_is_found_compared_and_opened(page: Page, store: Path) -> None:
@@ -71,7 +71,7 @@ def test_a_failing_run_is_found_compared_and_opened(page: Page, store: Path) -> 
     expect(page.locator(".lines")).to_contain_text("last line")
 
 
-def test_a_run_under_way_is_watched_until_it_is_judged(page: Page, store: Path) -> None:
+def test_a_run_under_way_is_watched_until_it_is_checked(page: Page, store: Path) -> None:
     run = stored(store, RunOptions(seed=7), None)
     with journal_of(run):
         page.goto(f"/runs/{name_of(store, 7)}")
@@ -80,7 +80,7 @@ def test_a_run_under_way_is_watched_until_it_is_judged(page: Page, store: Path) 
         expect(page.locator("#rate")).to_have_text("2")
         expect(page.locator("#rates .fault")).to_have_count(1)
         expect(page.locator("#events")).to_contain_text("kill n1 begins")
-        judge(store, RunDirectory(run.path), valid("all well"))
+        run_check(store, RunDirectory(run.path), valid("all well"))
         expect(page.locator("h1 .badge")).to_have_text("valid")
         expect(page.locator("[data-events]")).to_have_count(0)
 

@@ -113,8 +113,8 @@ async def running(clock: NodeClock, command: Sequence[str]) -> AsyncIterator[Pro
     assert not failures
 
 
-def read_as(words: str) -> Evidence:
-    return Evidence(f"n0 read its clock, which {words}", effect=True)
+def read_as(text: str) -> Evidence:
+    return Evidence(f"n0 read its clock, which {text}", effect=True)
 
 
 async def test_static_program_and_its_forked_child_show_the_wrong_time(

@@ -44,7 +44,7 @@ def sizes_in(directory: Path) -> dict[str, int]:
 
 
 @pytest.mark.parametrize(
-    ("moment", "count", "glob", "said", "sizes"),
+    ("moment", "count", "glob", "message", "sizes"),
     [
         (CrashMoment.BEFORE_WRITE, 2, "*.tmp", "before write of d/2.tmp", {"1.wal": 1, "2.tmp": 0}),
         (CrashMoment.AFTER_WRITE, 1, "d/2.*", "after write of d/2.tmp", {"1.wal": 1, "2.tmp": 1}),
@@ -54,7 +54,7 @@ def sizes_in(directory: Path) -> dict[str, int]:
     ],
 )
 async def test_the_crash_comes_at_the_chosen_call(  # noqa: PLR0917
-    tmp_path: Path, moment: CrashMoment, count: int, glob: str, said: str, sizes: dict[str, int]
+    tmp_path: Path, moment: CrashMoment, count: int, glob: str, message: str, sizes: dict[str, int]
 ) -> None:
     with crashable(tmp_path) as (program, points):
         await points.arm(moment, count, glob)
@@ -62,11 +62,11 @@ async def test_the_crash_comes_at_the_chosen_call(  # noqa: PLR0917
         did = await points.report()
     assert did.effect
     assert did.description.startswith("n0 crashed")
-    assert did.description.endswith(said)
+    assert did.description.endswith(message)
     assert sizes_in(tmp_path / "n0" / "d") == sizes
 
 
-async def test_a_point_that_is_not_reached_is_said_so_and_forgotten(tmp_path: Path) -> None:
+async def test_a_point_that_is_not_reached_is_reported_and_forgotten(tmp_path: Path) -> None:
     with crashable(tmp_path) as (program, points):
         await points.arm(CrashMoment.BEFORE_SYNC, 2, "1.*")
         assert program.do(SAVE) == "ok"

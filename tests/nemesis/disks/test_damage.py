@@ -92,17 +92,17 @@ async def test_damage_ends_before_the_last_write(tmp_path: Path, last_write: int
     system.files = Files(last_write=lambda _: last_write)
     async with Watched(system, 1, tmp_path, random.Random(1)) as running:
         assert await running.add(0, *ELEMENTS)
-        flipped = await inject(FlipBit(All()), running.parts, random.Random(1))
+        flipped = await inject(FlipBit(All()), running.controls, random.Random(1))
         assert flipped.effect == bool(last_write)
         assert ("of byte 0 of sets.log" in flipped.detail) == bool(last_write)
 
 
-async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path) -> None:
+async def test_a_node_that_refuses_damaged_files_gets_them_fixed(tmp_path: Path) -> None:
     async with sets(tmp_path) as system:
-        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
+        flipped = await inject(FlipBit(All()), system.controls, random.Random(1))
         assert flipped.effect
         assert "flipped bit" in flipped.detail
-        did = await undo(flipped, system.parts)
+        did = await undo(flipped, system.controls)
         assert did.effect
         assert did.description.startswith(
             "n0 refused to start, so the damage was undone: n0 ended with"
@@ -124,28 +124,32 @@ async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -
     async with Watched(Removable(), 2, tmp_path, rng) as system:
         system.nodes.on_death = lambda *death: deaths.append(death)
         assert await system.add(1, *ELEMENTS)
-        removed = await inject(RemoveNode(n1), system.parts, rng)
-        did = await undo(await inject(FlipBit(n1), system.parts, rng, [removed]), system.parts)
+        removed = await inject(RemoveNode(n1), system.controls, rng)
+        did = await undo(
+            await inject(FlipBit(n1), system.controls, rng, [removed]), system.controls
+        )
         assert (did.description.startswith("n1 refused to start"), deaths) == (True, [])
 
 
-async def test_damage_is_not_mended_because_a_broken_disk_keeps_the_node_down(
+async def test_damage_is_not_fixed_because_a_broken_disk_keeps_the_node_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(disks, "UPTIME_MIN_S", 0)
     async with sets(tmp_path, faults=[DiskReadOnly(All())]) as system:
         (node,) = system.names
         await system.disks.impose_on_disk(node, ReadOnly())
-        await undo(await inject(WipeDisk(All()), system.parts, random.Random(1)), system.parts)
-        await heal_all(system.parts)
+        await undo(
+            await inject(WipeDisk(All()), system.controls, random.Random(1)), system.controls
+        )
+        await heal_all(system.controls)
         assert await system.read(0) == ()
 
 
 async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
     async with sets(tmp_path, checksums="no") as system:
-        flipped = await inject(FlipBit(All()), system.parts, random.Random(1))
+        flipped = await inject(FlipBit(All()), system.controls, random.Random(1))
         assert (
-            await undo(flipped, system.parts)
+            await undo(flipped, system.controls)
         ).description == "n0 started despite its damaged files"
         assert await system.read(0) != tuple(ELEMENTS)
 
@@ -153,9 +157,9 @@ async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> Non
 async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
     async with sets(tmp_path, nodes=3, checksums="no") as system:
         for fault in (FlipBit(Named((NodeId("n1"),))), RestoreFile(All()), ZeroBlock(AnyNode())):
-            done = await inject(fault, system.parts, random.Random(1))
+            done = await inject(fault, system.controls, random.Random(1))
             assert done.nodes == ("n1",)
-            await undo(done, system.parts)
+            await undo(done, system.controls)
         assert await system.read(0) == await system.read(2) == tuple(ELEMENTS)
 
 
@@ -173,7 +177,9 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
 
         monkeypatch.setattr(kind, "command", noting)
         assert (
-            await undo(await inject(WipeDisk(All()), system.parts, random.Random(1)), system.parts)
+            await undo(
+                await inject(WipeDisk(All()), system.controls, random.Random(1)), system.controls
+            )
         ).effect
         assert [(node.starts, node.wipes) for node in requested] == [(0, 1)]
         assert await system.read(0) == ()
@@ -193,8 +199,8 @@ async def test_a_damaged_node_may_die_later(
         notes = asyncio.Queue[str]()
         system.disks.on_note = notes.put_nowait
         await undo(
-            await inject(fault(Named((NodeId("n1"),))), system.parts, random.Random(1)),
-            system.parts,
+            await inject(fault(Named((NodeId("n1"),))), system.controls, random.Random(1)),
+            system.controls,
         )
         os.kill(system.pid("n1"), signal.SIGKILL)
         note = await asyncio.wait_for(notes.get(), 30)
@@ -208,23 +214,23 @@ async def test_an_unfinished_write_is_cut_off(
 ) -> None:
     monkeypatch.setattr(crash_points, "TEAR_TIMEOUT_S", 60)
     async with sets(tmp_path, faults=[CrashTorn(All())]) as system:
-        tearing = asyncio.create_task(inject(CrashTorn(All()), system.parts, random.Random(1)))
+        tearing = asyncio.create_task(inject(CrashTorn(All()), system.controls, random.Random(1)))
         while system.disks._crash_points[NodeId("n0")]._point is None:
             await pause(0)
         assert not await system.add(0, 50)
         torn = await tearing
         assert re.fullmatch(r"n0 crashed after \d+ bytes? of a write of sets.log", torn.detail)
-        assert (await undo(torn, system.parts)).effect
+        assert (await undo(torn, system.controls)).effect
         assert await system.read(0) == tuple(ELEMENTS)
 
 
 async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
     async with sets(tmp_path, faults=[DiskFull(All())]) as system:
-        unused = await inject(DiskFull(All()), system.parts, random.Random(1))
-        assert (await undo(unused, system.parts)).effect is False
-        full = await inject(DiskFull(All()), system.parts, random.Random(1))
+        unused = await inject(DiskFull(All()), system.controls, random.Random(1))
+        assert (await undo(unused, system.controls)).effect is False
+        full = await inject(DiskFull(All()), system.controls, random.Random(1))
         assert not await system.add(0, 50)
-        did = await undo(full, system.parts)
+        did = await undo(full, system.controls)
         assert did.effect
         assert did.description.startswith(
             "repaired the disk of n0; calls that failed: 1, first write of"
@@ -234,15 +240,15 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize(
-    ("checksums", "code", "said"),
+    ("checksums", "code", "message"),
     [("no", 1, "started despite its damaged files"), ("yes", 0, "refused to start")],
 )
 def test_a_run_catches_a_store_without_checksums(
-    tmp_path: Path, checksums: str, code: int, said: str
+    tmp_path: Path, checksums: str, code: int, message: str
 ) -> None:
     done = hearsay_here(
         *("run", "--system", SYSTEM, "--nodes", "1", "--workload", "set-full"),
         *("--set", f"checksums={checksums}", "--faults", "damage"),
         *("--time", "6", "--seed", "1", "--store", tmp_path),
     )
-    assert (done.returncode, said in done.stdout) == (code, True), done
+    assert (done.returncode, message in done.stdout) == (code, True), done

@@ -58,7 +58,7 @@ SPARED = (
 
 
 @pytest.mark.parametrize(
-    ("condition", "failing", "said"),
+    ("condition", "failing", "message"),
     [
         (None, {}, ""),
         (Full(), dict.fromkeys(NEEDS_ROOM, "ENOSPC"), "failed: 10, first write of data (ENOSPC)"),
@@ -68,7 +68,7 @@ SPARED = (
     ],
 )
 def test_a_condition_disturbs_its_calls_and_no_others(
-    tmp_path: Path, condition: DiskCondition | None, failing: Mapping[str, str], said: str
+    tmp_path: Path, condition: DiskCondition | None, failing: Mapping[str, str], message: str
 ) -> None:
     (directory := tmp_path / "n0").mkdir()
     disk = FaultyDisk(directory, [Full(), ReadOnly(), FailingSync(), SLOW])
@@ -80,7 +80,7 @@ def test_a_condition_disturbs_its_calls_and_no_others(
         assert {line: error for line, error in outcomes.items() if error != "ok"} == failing
         assert (disk.failed_at_ns is not None) == bool(failing)
         did = disk.lift(condition or Full())
-        assert said in did.description
+        assert message in did.description
         assert did.effect is (None if condition is None else True)
         assert program.do("os.write(appended, b'x'); os.fsync(file)") == "ok"
         assert not program.failures

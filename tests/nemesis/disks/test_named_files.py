@@ -50,7 +50,7 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     assert not files.backup.is_damaged
 
 
-def test_file_that_the_node_has_written_anew_is_not_mended(log: Path, node: Path) -> None:
+def test_file_that_the_node_has_written_afresh_is_not_fixed(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
     files = DataFiles(node, PATTERNS)
     files.flip_bit(random.Random(1))

@@ -41,14 +41,14 @@ class Fragile(SetsOnDisk):
 
 
 @asynccontextmanager
-async def suffering(directory: Path, fault: Fault) -> AsyncIterator[LiveSystem]:
+async def with_faults(directory: Path, fault: Fault) -> AsyncIterator[LiveSystem]:
     """Run a node that holds the element 1; require that it is blamed for nothing."""
     require_supervisor()
     blamed: list[object] = []
     async with LiveSystem(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
         system.nodes.on_death = lambda *reason: blamed.append(reason)
         system.on_alarm = lambda *reason: blamed.append(reason)
-        assert await ask(system, Add("k1", 1)) == Ok()
+        assert await request(system, Add("k1", 1)) == Ok()
         yield system
         await system.settle(0)
     assert not blamed
@@ -60,7 +60,7 @@ def process_of(system: LiveSystem) -> ChildProcess:
     return process
 
 
-async def ask(system: LiveSystem, call: Add | Read) -> object:
+async def request(system: LiveSystem, call: Add | Read) -> object:
     client = system.client(ProcessId(0), 0)
     try:
         return await client.call(call)
@@ -69,7 +69,7 @@ async def ask(system: LiveSystem, call: Add | Read) -> object:
 
 
 @pytest.mark.parametrize(
-    ("fault", "said"),
+    ("fault", "message"),
     [
         (DiskFull(All()), "first write of sets.log (ENOSPC); n0 had exited"),
         (
@@ -79,16 +79,16 @@ async def ask(system: LiveSystem, call: Add | Read) -> object:
     ],
 )
 async def test_a_node_that_dies_of_a_fault_is_restarted(
-    tmp_path: Path, fault: Fault, said: str
+    tmp_path: Path, fault: Fault, message: str
 ) -> None:
-    async with suffering(tmp_path, fault) as system:
-        injected = await inject(fault, system.parts, random.Random(1))
-        assert await ask(system, Add("k1", 2)) != Ok()
+    async with with_faults(tmp_path, fault) as system:
+        injected = await inject(fault, system.controls, random.Random(1))
+        assert await request(system, Add("k1", 2)) != Ok()
         await process_of(system).wait()
-        did = await undo(injected, system.parts)
+        did = await undo(injected, system.controls)
         assert did.effect
-        assert did.description.endswith(said)
-        assert await ask(system, Read("k1")) == Ok((1,))
+        assert did.description.endswith(message)
+        assert await request(system, Read("k1")) == Ok((1,))
 
 
 @pytest.mark.parametrize(
@@ -108,11 +108,11 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
         system.nodes.on_death = lambda *_: blamed.append("death")
         system.on_alarm = lambda *_: blamed.append("alarm")
-        injected = await inject(fault, system.parts, random.Random(1))
-        assert await ask(system, Add("k1", 1)) != Ok()
+        injected = await inject(fault, system.controls, random.Random(1))
+        assert await request(system, Add("k1", 1)) != Ok()
         sent_ns = monotonic_ns()
-        await undo(injected, system.parts)
-        assert await ask(system, Read("k1")) == Ok(())  # The node is done with logging.
+        await undo(injected, system.controls)
+        assert await request(system, Read("k1")) == Ok(())  # The node is done with logging.
         await system.settle(0)
         system.disks.record_ack(N0, monotonic_ns() if has_recovered else sent_ns)
         process_of(system).append_to_log(line)
@@ -142,8 +142,8 @@ async def test_a_disk_error_explains_an_abort_but_no_segmentation_fault(
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
         system.nodes.on_death = lambda *_: blamed.append(system.harness_interference(N0) or "death")
         system.on_alarm = lambda *_: blamed.append("alarm")
-        await inject(fault, system.parts, random.Random(1))
-        assert await ask(system, Add("k1", 1)) != Ok()
+        await inject(fault, system.controls, random.Random(1))
+        assert await request(system, Add("k1", 1)) != Ok()
         process_of(system).append_to_log(line)
         await system.settle(0)
         os.kill(process_of(system).pid, end)
@@ -168,14 +168,14 @@ def test_a_start_that_fails_after_a_side_effect_is_inconclusive(tmp_path: Path) 
 
 
 async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:
-    async with suffering(tmp_path, fault := DiskReadOnly(All())) as system:
-        injected = await inject(fault, system.parts, random.Random(1))
+    async with with_faults(tmp_path, fault := DiskReadOnly(All())) as system:
+        injected = await inject(fault, system.controls, random.Random(1))
         system.nodes.holds.clear()
         await system.nodes.kill(N0)
         await system.nodes.start(N0)
         assert await system.probe_connectivity() is not None
-        assert "of sets.log (EROFS)" in (await undo(injected, system.parts)).description
-        assert await ask(system, Read("k1")) == Ok((1,))
+        assert "of sets.log (EROFS)" in (await undo(injected, system.controls)).description
+        assert await request(system, Read("k1")) == Ok((1,))
 
 
 async def test_a_bug_in_a_handler_is_hearsays_own_trouble(
@@ -183,7 +183,7 @@ async def test_a_bug_in_a_handler_is_hearsays_own_trouble(
 ) -> None:
     async def run() -> None:
         with LoopErrors():
-            async with suffering(tmp_path, DiskFailSync(All())):
+            async with with_faults(tmp_path, DiskFailSync(All())):
                 pass
 
     monkeypatch.setattr(FaultyDisk, "handle", lambda *_: 1 / 0)

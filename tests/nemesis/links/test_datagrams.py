@@ -13,7 +13,7 @@ from tests.system_under_test import over_udp
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
-def test_a_system_that_sends_datagrams_to_a_proxy_is_told_to_use_hosts(tmp_path: Path) -> None:
+def test_a_system_that_sends_datagrams_to_a_proxy_is_advised_to_use_hosts(tmp_path: Path) -> None:
     done = hearsay(
         "run", "--system", over_udp.__file__, "--nodes", "2", "--time", "600", "--store", tmp_path
     )

@@ -79,6 +79,6 @@ async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Pa
     async with LiveSystem(greeters, 3, tmp_path, random.Random(1)) as system:
         assert len({tuple(addresses) for addresses in greeters.greetings.values()}) == 1
         for one, other in combinations(system.names, 2):
-            broken = await system.parts.links.reset([Link(one, other)])
+            broken = await system.controls.links.reset([Link(one, other)])
             assert broken.description == "broke 2 connections", "each has greeted the other"
         assert await system.settle(60) == Settling(summary="every node serves")

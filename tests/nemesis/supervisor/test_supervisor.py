@@ -206,7 +206,7 @@ def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
 
 def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_path: Path) -> None:
     with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
-        ask = "from hearsay.nemesis.supervisor import probe; why = probe.unsupported_reason()"
-        assert program.do(f"import site; site.main(); {ask}") == "ok"
+        request = "from hearsay.nemesis.supervisor import probe; why = probe.unsupported_reason()"
+        assert program.do(f"import site; site.main(); {request}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
     assert probe.unsupported_reason() is None

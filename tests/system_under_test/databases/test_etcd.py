@@ -82,7 +82,7 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
 
 
 @pytest.mark.parametrize(
-    ("said", "error", "words"),
+    ("message", "error", "text"),
     [
         (answer({"message": "no leader"}, "503 Unavailable"), HTTPException, "no leader"),
         (b"", ConnectionResetError, "without response"),
@@ -91,7 +91,7 @@ def test_a_watch_shows_its_stream_unless_that_was_compacted(*, is_compacted: boo
     ],
 )
 def test_an_error_or_a_broken_answer_gives_no_outcome(
-    said: bytes, error: type[Exception], words: str
+    message: bytes, error: type[Exception], text: str
 ) -> None:
-    with client_of([said]) as (client, _), pytest.raises(error, match=words):
+    with client_of([message]) as (client, _), pytest.raises(error, match=text):
         client.call(Read("k"))

@@ -12,11 +12,11 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.simulated.run import CORRECT, SimulationResult, simulate
-from hearsay.nemesis.plan import Pace
+from hearsay.nemesis.plan import FaultTiming
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
-RESTLESS: Final = Pace(
+RESTLESS: Final = FaultTiming(
     first_ns=SECOND,
     duration_min_ns=300 * MS,
     duration_max_ns=1_500 * MS,
@@ -47,9 +47,9 @@ class Campaign:
             "reads": self.reads,
         }
         plan = sample_plan(seed, given)
-        world = replace(plan.simulation, node={**plan.simulation.node, **self.node})
-        schedule = plan_faults(plan.options, SIMULATED_FAULTS, pace=RESTLESS, leader_first=False)
-        return simulate(replace(plan, schedule=schedule, simulation=world), mutant)
+        cluster_options = replace(plan.simulation, node={**plan.simulation.node, **self.node})
+        schedule = plan_faults(plan.options, SIMULATED_FAULTS, timing=RESTLESS, leader_first=False)
+        return simulate(replace(plan, schedule=schedule, simulation=cluster_options), mutant)
 
     def survived(self, seeds: int) -> list[SimulationResult]:
         """Run without a mutant for several seeds, assert that no run is invalid; return the runs.

@@ -57,10 +57,10 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_a_term_is_seen_wherever_it_stands",
             "test_a_term_in_a_relayed_record_is_adopted",
         ),
-        "not of clients": ("test_clients_teach_no_terms_and_strangers_enter_no_map",),
+        "not of clients": ("test_clients_teach_no_terms_and_non_members_enter_no_map",),
         "of strangers as D12 says": (
-            "test_a_stranger_is_heard_but_deposes_no_live_leader",
-            "test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer_log",
+            "test_a_non_member_is_heard_but_deposes_no_live_leader",
+            "test_a_non_members_term_is_accepted_only_without_a_live_leader_and_with_a_longer_log",
             "golden/membership_strangers_term",
         ),
     },
@@ -218,7 +218,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/crash_between_effects",
         ),
         "kill -9, damage, a lost disk, live": (
-            "test_a_cluster_that_is_killed_damaged_and_robbed_loses_nothing",
+            "test_a_cluster_that_is_killed_damaged_and_wiped_loses_nothing",
         ),
         "clocks matter to leases only": ("test_only_reads_that_ask_for_it_rest_on_a_lease",),
     },
@@ -263,8 +263,8 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_the_typical_time_lies_among_the_measured_ones",
         ),
         "a place is left only for a much nearer one": (
-            "test_a_place_is_left_for_a_much_nearer_one_and_not_left_again_when_times_waver",
-            "test_places_settle_whatever_the_round_trips_are",
+            "test_a_sync_source_is_left_for_a_much_nearer_one_and_not_left_again_when_times_waver",
+            "test_sync_sources_settle_whatever_the_round_trips_are",
             "golden/moves_to_a_much_nearer_source",
         ),
         "chosen again when stale, silent or not ahead": (
@@ -317,7 +317,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
     "D7": {
         "read index": ("golden/read_index", "golden/read_needs_confirmation"),
         "promises": (
-            "test_news_at_second_hand_binds_nobody_to_refuse_a_vote",
+            "test_an_indirect_heartbeat_binds_nobody_to_refuse_a_vote",
             "test_a_node_that_comes_back_keeps_the_promises_it_may_have_made",
             "golden/promises_to_the_leader",
         ),
@@ -345,14 +345,14 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_merging_never_goes_back_and_never_mixes",
         ),
         "(3) freshness is growth": (
-            "test_d8_old_news_of_the_leader_told_again_postpone_no_election",
-            "test_d8_fresh_news_of_the_leader_through_others_postpone_it",
+            "test_d8_old_heartbeats_of_the_leader_repeated_postpone_no_election",
+            "test_d8_fresh_heartbeats_of_the_leader_through_others_postpone_it",
             "test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time",
-            "test_d8_who_stands_by_a_record_that_we_lack_tells_us_nothing",
+            "test_d8_who_stands_by_a_record_that_we_lack_shows_us_nothing",
         ),
         "(4) terms first": ("test_d8_terms_are_adopted_before_the_map_is_read",),
         "(5) nothing follows from gossip alone": (
-            "test_news_at_second_hand_binds_nobody_to_refuse_a_vote",
+            "test_an_indirect_heartbeat_binds_nobody_to_refuse_a_vote",
             "test_rule_9_gossip_about_the_leader_confirms_no_read",
         ),
         "(6) a lost disk": (
@@ -373,16 +373,16 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_record_that_both_have_is_not_sent_again",
             "test_that_it_was_sent_proves_nothing_that_it_was_answered_does",
             "test_whatever_is_lost_one_exchange_that_arrives_repairs_it",
-            "test_a_node_that_starts_anew_is_told_everything_again",
+            "test_a_node_that_starts_afresh_is_sent_everything_again",
             "test_bytes_of_a_quiet_leader_do_not_grow_with_the_square_of_the_size",
         ),
         "suspicion, refuted by any sign of life": (
             "test_a_silent_node_is_suspected_and_a_sign_of_life_through_others_refutes_it",
-            "test_news_refutes_at_once_and_what_comes_later_begins_anew",
+            "test_a_sign_of_life_refutes_at_once_and_what_comes_later_begins_afresh",
             "golden/wrongly_taken_for_unreachable",
         ),
         "probed by others before it counts as unreachable": (
-            "test_a_suspect_is_probed_once_by_as_many_others_as_are_asked_for",
+            "test_a_suspect_is_probed_once_by_as_many_others_as_are_requested",
             "test_node_counts_as_unreachable_when_the_probes_had_their_time_and_not_before",
             "test_requester_of_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up",
             "test_without_indirect_probes_suspicion_is_enough",

@@ -65,7 +65,7 @@ class WatchedCluster(SimulatedCluster):
         super().__init__(options, lambda name: derive_rng(seed, name), rules=rules)
         self.heard: list[Message] = []
         self.answers: list[Body] = []
-        self._asked = 0
+        self._requests = 0
 
     def run(self, milliseconds: int) -> None:
         self.scheduler.run_for(milliseconds * MS)
@@ -90,15 +90,15 @@ class WatchedCluster(SimulatedCluster):
         links = [Link(source, target)] + ([] if one_way else [Link(target, source)])
         done(self.impose(links, Cut()))
 
-    def ask(self, node: NodeId, body: Body, client: str = "c") -> None:
-        self._asked += 1
-        self.network.send(Message(client, node, RequestId(self._asked), Term(0), (), body))
+    def request(self, node: NodeId, body: Body, client: str = "c") -> None:
+        self._requests += 1
+        self.network.send(Message(client, node, RequestId(self._requests), Term(0), (), body))
 
     def append(self, count: int, *, every_ms: int) -> None:
         """Ask the leader to append 1, 2, ..., ``count`` to key "x", ``every_ms`` apart."""
         leader = self.leading()
         for number in range(1, count + 1):
-            self.ask(leader, PutEntries(Session(ClientId("c"), number), (Append("x", number),)))
+            self.request(leader, PutEntries(Session(ClientId("c"), number), (Append("x", number),)))
             self.run(every_ms)
 
     def everybody_applied_the_same(self) -> bool:

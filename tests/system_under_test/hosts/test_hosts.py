@@ -37,7 +37,7 @@ from tests.processes import TIMEOUT_S, python
 N0 = NodeId("n0")
 NOBODY = 65534
 
-TELLER = """
+SERVER = """
 import socket
 server = socket.socket(type=socket.SOCK_DGRAM)
 server.bind((socket.gethostname(), 53))
@@ -47,25 +47,25 @@ while True:
 """
 
 
-def ask(host: str) -> str:
+def request(host: str) -> str:
     with socket.socket(type=socket.SOCK_DGRAM) as near:
         near.settimeout(TIMEOUT_S)
         near.sendto(b"?", (host, 53))
         return near.recv(100).decode()
 
 
-class Asker:
+class Client:
     def __init__(self, node: Node) -> None:
         self.node = node
 
     def call(self, call: Call) -> Outcome:
         del call
-        return Ok(ask(self.node.host))
+        return Ok(request(self.node.host))
 
     def close(self) -> None: ...
 
 
-class Tellers(System):
+class Servers(System):
     """Nodes that speak only UDP, and answer with their own name and that of the asker."""
 
     network = "hosts"
@@ -73,13 +73,13 @@ class Tellers(System):
 
     def command(self, node: Node) -> list[str]:
         del node
-        return [sys.executable, "-S", "-c", TELLER]
+        return [sys.executable, "-S", "-c", SERVER]
 
-    def connect(self, node: Node) -> Asker:
-        return Asker(node)
+    def connect(self, node: Node) -> Client:
+        return Client(node)
 
     def unsettled(self, nodes: Sequence[Node]) -> Settling:
-        return Settling(summary=", ".join(ask(node.name) for node in nodes))
+        return Settling(summary=", ".join(request(node.name) for node in nodes))
 
 
 def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
@@ -90,19 +90,19 @@ def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_pat
     links = [Link(CLIENTS, N0), Link(N0, CLIENTS)]
 
     async def main() -> None:
-        async with LiveSystem(Tellers(), 2, tmp_path, random.Random(1)) as system:
+        async with LiveSystem(Servers(), 2, tmp_path, random.Random(1)) as system:
             await system.nodes.kill(N0)
             assert "n0: nothing listens on 10.77.0.10:53" in str(await system.probe_connectivity())
             await system.nodes.start(N0)
             client = system.client(ProcessId(0), 0)
             assert await client.call(Read("k")) == Ok("n0 clients")
-            await system.parts.links.impose(links, Cut())
+            await system.controls.links.impose(links, Cut())
             assert await system.settle(0) == Settling(summary="n0 hearsay, n1 hearsay")
-            assert not (await system.parts.links.lift(links, Cut())).effect
-            await system.parts.links.impose(links, Cut())
+            assert not (await system.controls.links.lift(links, Cut())).effect
+            await system.controls.links.impose(links, Cut())
             with socket.socket(type=socket.SOCK_DGRAM) as near:
                 near.sendto(b"?", (N0, 53))
-            assert (await system.parts.links.lift(links, Cut())).effect
+            assert (await system.controls.links.lift(links, Cut())).effect
             await client.close()
 
     before = Path("/etc/hosts").read_bytes(), socket.gethostname(), socket.if_nameindex()
@@ -130,7 +130,7 @@ async def where_in_thread() -> str:
 @pytest.mark.parametrize("never_blocks", [False, True])
 def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks: bool) -> None:
     async def main() -> object:
-        system, hosts = Tellers(), HostNetwork([], (), random.Random(1))
+        system, hosts = Servers(), HostNetwork([], (), random.Random(1))
         system.clients = Clients(never_blocks=never_blocks)
         guarded = GuardedSystem(system, hosts.host(HARNESS), hosts.host(CLIENTS))
         guarded.open()
@@ -195,7 +195,7 @@ def test_machine_that_denies_namespaces_is_refused_before_the_run(
     faults: str, tmp_path: Path
 ) -> None:
     with pytest.raises((BadInput, EnvironmentFailure), match=r"not permitted.*--network proxies"):
-        hearsay.run(Tellers(), faults=faults, store=tmp_path)
+        hearsay.run(Servers(), faults=faults, store=tmp_path)
     assert not list(tmp_path.iterdir())
 
 
@@ -203,11 +203,11 @@ class Elsewhere(Controlled):
     def address(self, node: Node) -> str:
         return f"{node.name}:1"
 
-    def connect(self, node: Node) -> Asker:
-        return Asker(node)
+    def connect(self, node: Node) -> Client:
+        return Client(node)
 
 
-class Misnumbered(Tellers):
+class Misnumbered(Servers):
     ports = {"names": 0}
 
 
@@ -216,8 +216,8 @@ class Misnumbered(Tellers):
     [
         (Elsewhere, {"network": "hosts"}, "run outside Hearsay"),
         (None, {"network": "hosts"}, "gossip-raft runs only with --network proxies"),
-        (Tellers, {"network": "host"}, "--network: .*hosts"),
-        (Tellers, {"faults": "calls:drop-reply"}, "sees no calls; use --network proxies"),
+        (Servers, {"network": "host"}, "--network: .*hosts"),
+        (Servers, {"faults": "calls:drop-reply"}, "sees no calls; use --network proxies"),
         (Misnumbered, {}, "ports go from 1 to 65535"),
     ],
 )
@@ -232,7 +232,7 @@ SCRIPT = """
 import asyncio, sys
 from dataclasses import dataclass
 import hearsay
-from tests.system_under_test.hosts.test_hosts import Tellers
+from tests.system_under_test.hosts.test_hosts import Servers
 
 @dataclass(frozen=True)
 class Greet(hearsay.Call): ...
@@ -249,7 +249,7 @@ class Greetings(hearsay.Workload):
         while True:
             yield Greet()
 
-class Mine(Tellers):
+class Mine(Servers):
     network = "proxies"
 
 async def as_in_a_notebook():
@@ -277,6 +277,6 @@ def test_command_shows_the_mistake_of_a_system_on_hosts(tmp_path: Path) -> None:
     assert "command(): LookupError: no port is named 'peer'" in " ".join(done.stderr.split())
 
 
-class Commandless(Tellers):
+class Commandless(Servers):
     def command(self, node: Node) -> list[str]:
         return [str(node.port("peer"))]

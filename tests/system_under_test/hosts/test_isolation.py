@@ -25,8 +25,8 @@ def processes() -> set[int]:
     return {int(path.name) for path in Path("/proc").glob("[0-9]*")}
 
 
-def wait_forever(tell: Notify) -> None:
-    tell("waiting")
+def wait_forever(notify: Notify) -> None:
+    notify("waiting")
     eventually(lambda: bool(select.select([], [], [], 0.01)[0]))
 
 
@@ -37,14 +37,14 @@ def test_worker_sees_only_its_own_processes_and_no_network() -> None:
     assert call_in_namespaces(look) == ({1, 2}, 0, os.getuid())
 
 
-def test_news_and_answer_reach_a_caller_in_any_thread() -> None:
+def test_events_and_answer_reach_a_caller_in_any_thread() -> None:
     heard: list[int] = []
     unpicklable = threading.Lock()
 
-    def count(tell: Notify) -> str:
+    def count(notify: Notify) -> str:
         with unpicklable:
-            tell(1)
-            tell(2)
+            notify(1)
+            notify(2)
         return "done"
 
     with ThreadPoolExecutor() as pool:
@@ -82,10 +82,10 @@ def test_death_of_the_worker_is_trouble_of_the_environment() -> None:
 
 
 def test_ctrl_c_reaches_the_worker_instead_of_the_caller() -> None:
-    def outlive(tell: Notify) -> str:
+    def outlive(notify: Notify) -> str:
         signal.signal(signal.SIGINT, signal.default_int_handler)
         with pytest.raises(KeyboardInterrupt):
-            wait_forever(tell)
+            wait_forever(notify)
         return "interrupted"
 
     before = signal.getsignal(signal.SIGINT)

@@ -93,8 +93,8 @@ async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) ->
         await asyncio.to_thread(user_system.dial, "n0", user_system.nodes["n1"].port())
         did = {}
         for peer in ("n1", "n2"):
-            await system.parts.links.impose([Link("n0", peer)], Refusing())
-            did[peer] = await system.parts.links.lift([Link("n0", peer)], Refusing())
+            await system.controls.links.impose([Link("n0", peer)], Refusing())
+            did[peer] = await system.controls.links.lift([Link("n0", peer)], Refusing())
     assert did["n1"].effect is False
     assert "n0 and n1 were connected past the proxies" in did["n1"].description
     assert "--network hosts" in did["n1"].description

@@ -76,10 +76,10 @@ def survivors(mark: str) -> Iterator[int]:
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) != os.getpid():
             try:
-                words = (entry / "cmdline").read_bytes().split(b"\0")
+                args = (entry / "cmdline").read_bytes().split(b"\0")
             except OSError:
                 continue
-            if mark.encode() in words:
+            if mark.encode() in args:
                 yield int(entry.name)
 
 
@@ -89,7 +89,7 @@ def run_of(program: str, path: Path) -> tuple[LiveSystem, str]:
 
 
 @pytest.mark.parametrize(
-    ("program", "said"),
+    ("program", "message"),
     [
         ("import sys; sys.exit('no database today')", "ended with exit code 1; see .*no database"),
         pytest.param(
@@ -102,17 +102,17 @@ def run_of(program: str, path: Path) -> tuple[LiveSystem, str]:
     ],
     ids=["ends", "changes its user and ends", "goes into the background", "never listens"],
 )
-async def test_a_node_that_does_not_start_is_told_and_leaves_nothing(
-    tmp_path: Path, program: str, said: str
+async def test_a_node_that_does_not_start_is_reported_and_leaves_nothing(
+    tmp_path: Path, program: str, message: str
 ) -> None:
     system, mark = run_of(program, tmp_path)
     # Only the time-out case gets a short limit. On a busy machine, the other programs could
     # otherwise time out before they exit.
-    system.guarded.system.start_timeout_s = 2.0 if "within 2 s" in said else 60.0
+    system.guarded.system.start_timeout_s = 2.0 if "within 2 s" in message else 60.0
     with pytest.raises(ProcessFailed) as failed:
         async with system:
             pass
-    failed.match(f"(?s){said}")
+    failed.match(f"(?s){message}")
     assert "n0/server.log" in str(failed.value)
     assert list(survivors(mark)) == []
 

@@ -28,7 +28,7 @@ from hearsay import (
     System,
 )
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import register_object
+from hearsay.base.loading import import_path_of
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import ProcessId
 from hearsay.live import system as live_system
@@ -89,7 +89,7 @@ class Sharded(Together, Replicated):
 
 async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
     async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
-        await undo(await inject(Kill(All()), system.parts, random.Random(1)), system.parts)
+        await undo(await inject(Kill(All()), system.controls, random.Random(1)), system.controls)
         assert await system.probe_connectivity() is None
         assert [node.starts for node in system.nodes.all] == [2, 2]
 
@@ -110,7 +110,7 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
             await system.nodes.kill(first)
             for mark in ("n0-1", "n1-2"):  # The two are now one start apart.
                 (tmp_path / mark).touch()
-        await heal_all(system.parts)
+        await heal_all(system.controls)
         assert await system.probe_connectivity() is None
     assert deaths == []
 
@@ -125,7 +125,9 @@ async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: C
             answers |= {await client.call(Read("x")) for _ in range(3)}
             await client.close()
         assert answers == {Ok(("n1", "router")), Ok(("n2", "router"))}
-        assert (await inject(Kill(Role("shard")), system.parts, random.Random(1))).nodes == ("n0",)
+        assert (await inject(Kill(Role("shard")), system.controls, random.Random(1))).nodes == (
+            "n0",
+        )
 
 
 async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> None:
@@ -135,7 +137,7 @@ async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> Non
             return Command([*notes, *super().command(node)], env={"COLOUR": node.starts})
 
     async with LiveSystem(Coloured(), 1, tmp_path, random.Random(1)) as system:
-        await undo(await inject(Kill(All()), system.parts, random.Random(1)), system.parts)
+        await undo(await inject(Kill(All()), system.controls, random.Random(1)), system.controls)
         (node,) = system.nodes.all
     assert (node.directory / "seen").read_text() == f"0 {node.trace}\n1 {node.trace}\n"
 
@@ -143,7 +145,7 @@ async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> Non
 async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Path) -> None:
     given: dict[str, tuple[Node, Sequence[Node]]] = {}
 
-    class Sociable(Together):
+    class NeedsPeers(Together):
         def command(self, node: Node, nodes: Sequence[Node]) -> list[str]:  # type: ignore[override]
             given[node.name] = node, nodes
             return super().command(node)
@@ -152,7 +154,7 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
             given["client"] = node, nodes
             return Telling(node)
 
-    async with LiveSystem(Sociable(), 2, tmp_path, random.Random(1)) as system:
+    async with LiveSystem(NeedsPeers(), 2, tmp_path, random.Random(1)) as system:
         client = system.client(ProcessId(0), 0)
         await client.call(Read("x"))
         await client.close()
@@ -169,7 +171,7 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
 
 
 def nodes_of(typed: dict[str, int], system: System) -> object:
-    named = {**typed, "system": register_object(system, System, "system")}
+    named = {**typed, "system": import_path_of(system, System, "system")}
     return with_defaults(named, UserObjects(system=system))["nodes"]
 
 
@@ -181,7 +183,7 @@ def test_roles_fix_the_number_of_nodes() -> None:
 
 
 @pytest.mark.parametrize(
-    ("attributes", "typed", "said"),
+    ("attributes", "typed", "message"),
     [
         ({}, {"nodes": 5}, "--nodes: .* makes 3 nodes and not 5"),
         ({"roles": ("router", "shard")}, {}, "must give each role at least one node"),
@@ -196,9 +198,9 @@ def test_roles_fix_the_number_of_nodes() -> None:
     ],
 )
 def test_wrong_roles_and_limits_are_refused(
-    attributes: dict[str, object], typed: dict[str, int], said: str
+    attributes: dict[str, object], typed: dict[str, int], message: str
 ) -> None:
-    with pytest.raises(BadInput, match=said):
+    with pytest.raises(BadInput, match=message):
         nodes_of(typed, type("Wrong", (Sharded,), attributes)())
 
 
@@ -211,7 +213,7 @@ async def test_no_node_outlives_another_when_all_are_killed(tmp_path: Path) -> N
             meeting.wait(timeout=15)
 
     async with LiveSystem(Meeting(), 2, tmp_path, random.Random(1)) as system:
-        await inject(Kill(All()), system.parts, random.Random(1))
+        await inject(Kill(All()), system.controls, random.Random(1))
         assert not system.nodes.root_pids()
 
 
@@ -288,13 +290,13 @@ async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
         assert ("bootstrap" in summary) == is_stranded
 
 
-@pytest.mark.parametrize(("farewell", "outcome"), [("lost my donor", "restart"), ("oops", "crash")])
+@pytest.mark.parametrize(("goodbye", "outcome"), [("lost my donor", "restart"), ("oops", "crash")])
 async def test_only_an_exit_by_design_is_followed_by_a_restart(
-    tmp_path: Path, farewell: str, outcome: str
+    tmp_path: Path, goodbye: str, outcome: str
 ) -> None:
     outcomes = asyncio.Queue[str]()
     loop = asyncio.get_running_loop()
-    exits = f"import signal, sys; signal.signal(signal.SIGUSR1, lambda *_: sys.exit({farewell!r}))"
+    exits = f"import signal, sys; signal.signal(signal.SIGUSR1, lambda *_: sys.exit({goodbye!r}))"
 
     class Exiting(Together):
         logs = Logs(restarts_after=("lost .* donor",))

@@ -25,7 +25,7 @@ class Forked(SetsOnDisk, Replicated):
         return [LogEntry(1, 1, node.starts)]
 
 
-class Taciturn(SetsOnDisk, Replicated):
+class Silent(SetsOnDisk, Replicated):
     def status(self, node: Node) -> Status:
         del node
         return Status()
@@ -34,7 +34,7 @@ class Taciturn(SetsOnDisk, Replicated):
         del node
 
 
-def test_polls_of_each_life_are_judged_again_from_the_files(tmp_path: Path) -> None:
+def test_polls_of_each_incarnation_are_checked_again_from_the_files(tmp_path: Path) -> None:
     kill = tmp_path / "faults.toml"
     when = '{event = "file", glob = "*.log"}'
     kill.write_text(f'[[fault]]\nkind = "kill"\ntarget = "there"\nwhen = {when}\n')
@@ -47,7 +47,7 @@ def test_polls_of_each_life_are_judged_again_from_the_files(tmp_path: Path) -> N
 
 
 def test_run_warns_of_methods_that_say_nothing_or_too_little(tmp_path: Path) -> None:
-    done = hearsay.run(Taciturn, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
+    done = hearsay.run(Silent, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
     assert "raft" not in done.verdicts
     assert any("log() never answered" in line for line in done.warnings)
     assert any("no invariant was exercised" in line for line in done.warnings)

@@ -201,7 +201,7 @@ async def test_nodes_that_differ_after_a_run_are_polled_until_their_stall_ends(
         await until(finishing.done)
 
 
-async def test_error_of_the_driver_is_no_answer_and_is_told() -> None:
+async def test_error_of_the_driver_is_no_answer_and_is_reported() -> None:
     def status(_: Node) -> Status:
         raise ConnectionRefusedError("closed")
 

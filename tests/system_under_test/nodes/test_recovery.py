@@ -89,7 +89,7 @@ class Scripted(Recovering):
 
 
 @pytest.mark.parametrize(
-    ("script", "said"),
+    ("script", "message"),
     [
         (
             LISTENS.replace("while True", "for _ in range(3)") + "sys.exit('no tables')",
@@ -103,9 +103,9 @@ class Scripted(Recovering):
     ids=["dies", "cannot bind"],
 )
 async def test_a_node_that_ends_before_the_run_says_why(
-    tmp_path: Path, script: str, said: str
+    tmp_path: Path, script: str, message: str
 ) -> None:
-    with pytest.raises(ProcessFailed, match=said) as failed:
+    with pytest.raises(ProcessFailed, match=message) as failed:
         await LiveSystem(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
     assert "earlier process" not in str(failed.value)
 
@@ -114,9 +114,11 @@ async def test_the_end_of_a_fault_says_if_the_node_died_while_starting(tmp_path:
     scripted, kill = Scripted(LISTENS), Kill(All())
     scripted.refusals_left = 0
     async with LiveSystem(scripted, 1, tmp_path, random.Random(1)) as system:
-        await kill.inject(system.names, system.parts)
-        assert (await kill.undo(system.names, system.parts)).description == "restarted n0"
-        await kill.inject(system.names, system.parts)
+        await kill.inject(system.names, system.controls)
+        assert (await kill.undo(system.names, system.controls)).description == "restarted n0"
+        await kill.inject(system.names, system.controls)
         scripted.script = LISTENS.replace("while True", "for _ in range(3)")
         scripted.refusals_left = 1_000_000
-        assert (await kill.undo(system.names, system.parts)).description == "n0 died while starting"
+        assert (
+            await kill.undo(system.names, system.controls)
+        ).description == "n0 died while starting"

@@ -231,7 +231,7 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
 
 
 @pytest.mark.parametrize(
-    ("answer", "said"),
+    ("answer", "message"),
     [
         ("done", "'done' is not Ok(...)"),
         (None, "None is not Ok(...)"),
@@ -248,13 +248,13 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
-    answer: object, said: str
+    answer: object, message: str
 ) -> None:
     async with guarded(StandIn(call=lambda: answer)) as system:
         outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert isinstance(outcome, Indeterminate)
-        assert said in outcome.reason
-        assert said in str(system.user_error)
+        assert message in outcome.reason
+        assert message in str(system.user_error)
 
 
 TWO_READS = Txn("", (Read("x"), Write("x", 1), Read("y")))
@@ -349,7 +349,7 @@ async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Except
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "message"),
     [
         (raising(SystemExit(0)), "command(): SystemExit: 0"),
         (raising(KeyError("port")), "command(): KeyError: 'port'"),
@@ -360,21 +360,21 @@ async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Except
     ],
 )
 async def test_a_command_that_is_none_is_bad_input(
-    monkeypatch: pytest.MonkeyPatch, command: Callable[[], object], said: str
+    monkeypatch: pytest.MonkeyPatch, command: Callable[[], object], message: str
 ) -> None:
     monkeypatch.setattr(guarded_system, "COMMAND_TIMEOUT_S", 0.1)
     async with guarded(StandIn(command=command)) as system:
         with pytest.raises(UserCodeFailed) as failed:
             await system.command(NODE, ())
-    assert said in str(failed.value)
+    assert message in str(failed.value)
     assert failed.value.exit_code == 2
 
 
 async def test_several_programs_run_side_by_side_and_the_first_ends_the_node() -> None:
     programs = [["sh", "-c", "exit 7"], ["echo", "it's $one word"], ("echo", 2)]
     async with guarded(StandIn(command=lambda: programs)) as system:
-        words = map(str, (await system.command(NODE, ())).argv)
-    process = await asyncio.create_subprocess_exec(*words, stdout=asyncio.subprocess.PIPE)
+        args = map(str, (await system.command(NODE, ())).argv)
+    process = await asyncio.create_subprocess_exec(*args, stdout=asyncio.subprocess.PIPE)
     message, _ = await process.communicate()
     assert (process.returncode, sorted(message.splitlines())) == (7, [b"2", b"it's $one word"])
 
@@ -393,7 +393,7 @@ async def test_an_error_of_a_driver_is_an_answer_about_the_nodes() -> None:
 
 
 @pytest.mark.parametrize("hook", ["leader", "unsettled"])
-async def test_a_mistake_in_answering_a_question_is_blamed_on_the_system(hook: str) -> None:
+async def test_a_mistake_in_answering_a_request_is_blamed_on_the_system(hook: str) -> None:
     for does in (raising(NameError("who")), raising(SystemExit(0)), lambda: 3):
         async with guarded(StandIn(**{hook: does})) as system:
             if hook == "leader":
@@ -576,10 +576,10 @@ async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
         assert system.user_error is not None
 
 
-@pytest.mark.parametrize(("said", "shown"), [("n1", "n1"), ("n7", "n0"), ([], "n0")])
-async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: str) -> None:
+@pytest.mark.parametrize(("message", "shown"), [("n1", "n1"), ("n7", "n0"), ([], "n0")])
+async def test_a_client_may_say_that_it_asked_another_node(message: object, shown: str) -> None:
     user_system = StandIn()
-    vars(user_system)["asked"] = said
+    vars(user_system)["asked"] = message
     async with guarded(user_system) as system:
         client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}), ())
         assert client.last_node == "n0"

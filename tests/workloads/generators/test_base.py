@@ -55,11 +55,11 @@ def chance(seed: int, latency_max: int = 50 * MS) -> Answer:
     """Return a function that answers calls after random delays, one in ten as indeterminate."""
     rng = random.Random(seed)
 
-    def drawn(call: Call, now: Nanos) -> tuple[Nanos, Outcome]:  # noqa: ARG001
+    def sampled(call: Call, now: Nanos) -> tuple[Nanos, Outcome]:  # noqa: ARG001
         outcome = Indeterminate("broke") if rng.random() < 0.1 else answer(call)
         return Nanos(rng.randrange(latency_max)), outcome
 
-    return drawn
+    return sampled
 
 
 def run(generator: Generator, answers: Answer, concurrency: int = 5) -> list[SimulatedCall]:
@@ -73,16 +73,16 @@ def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator
     if depth == 0:
         return Calls(map(Read, draw_(st.lists(st.sampled_from(keys), min_size=1, max_size=5))))
     inner = generators(depth=depth - 1, keys=keys)
-    draws = RngState(draw_(st.integers(0, 99)))
+    rng_state = RngState(draw_(st.integers(0, 99)))
     match draw_(st.integers(0, 11)):
         case 0:
             return Limit(draw_(st.integers(0, 9)), draw_(inner))
         case 1:
             return TimeLimit(Nanos(draw_(st.integers(1, SECOND))), draw_(inner))
         case 2:
-            return Stagger(Nanos(draw_(st.integers(1, 100 * MS))), draws, draw_(inner))
+            return Stagger(Nanos(draw_(st.integers(1, 100 * MS))), rng_state, draw_(inner))
         case 3:
-            return Mix(tuple(draw_(st.lists(inner, max_size=3))), draws)
+            return Mix(tuple(draw_(st.lists(inner, max_size=3))), rng_state)
         case 4:
             return Phases(tuple(draw_(st.lists(inner, max_size=3))))
         case 5:
@@ -178,7 +178,7 @@ def test_a_time_limit_ends_a_wait() -> None:
 
 
 @given(interval=st.integers(1_000, SECOND), seed=st.integers(0, 2**64 - 1))
-def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int) -> None:
+def test_the_mean_rate_of_stagger_is_the_one_requested(interval: int, seed: int) -> None:
     staggered = Stagger(Nanos(interval), RngState(seed), READS)
     done = run(TimeLimit(Nanos(1_000 * interval), staggered), takes(interval // 10))
     # With 1,000 uniform gaps, a tolerance of 100 calls is about five standard deviations.
@@ -187,7 +187,7 @@ def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int)
     assert max(gaps) <= 2 * interval
 
 
-def test_stagger_makes_up_for_late_questions_but_not_for_a_long_stall() -> None:
+def test_stagger_makes_up_for_late_queries_but_not_for_a_long_stall() -> None:
     staggered: Generator = Stagger(Nanos(10 * MS), RngState(1), READS)
     for now in (0, SECOND):
         made = 0
@@ -253,7 +253,7 @@ def test_phases_of_one_worker_do_not_wait_for_the_others() -> None:
     )
 
 
-def test_repeat_starts_again_as_often_as_told() -> None:
+def test_repeat_starts_again_as_often_as_configured() -> None:
     twice = Repeat(Calls((Read("x"), Read("y"))), 2)
     assert [one.call.key for one in run(twice, takes(1), 1)] == ["x", "y", "x", "y"]
 
@@ -316,9 +316,9 @@ def test_the_longest_idle_process_calls_next() -> None:
 
 def test_splitmix64_draws_what_the_reference_draws() -> None:
     # These are the first outputs for seed 1234567, as published with the reference code.
-    draws, numbers = RngState(1234567), []
+    rng_state, numbers = RngState(1234567), []
     for _ in range(5):
-        number, draws = next_random(draws)
+        number, rng_state = next_random(rng_state)
         numbers.append(number)
     assert numbers == [
         6457827717110365317,

@@ -27,5 +27,5 @@ def calls(generator: Generator) -> list[Call]:
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_a_workload_that_draws_its_calls_makes_others_when_it_is_redrawn(name: str) -> None:
     one, other = (WORKLOADS[name].generator(random.Random(seed)) for seed in (1, 2))
-    draws = calls(one) != calls(other)
-    assert (calls(reseed(one, random.Random(3))) != calls(one)) == draws
+    rng_state = calls(one) != calls(other)
+    assert (calls(reseed(one, random.Random(3))) != calls(one)) == rng_state

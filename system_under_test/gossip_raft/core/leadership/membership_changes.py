@@ -134,7 +134,7 @@ class MembershipChanges:
         state = self._state
         if state.is_transferring:
             return "leadership is being transferred"
-        if not state.rules.is_change_committed(state.memberships.current_index, state.commit):
+        if not state.rules.is_change_committed(state.memberships.current_index, state.commit_index):
             return "another change of the membership is in progress"
         if not state.rules.may_change_membership(state.commit_point, state.term):
             return "the leader has not yet committed an entry of its term"

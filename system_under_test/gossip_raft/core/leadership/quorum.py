@@ -61,7 +61,7 @@ class Quorum:
     def maybe_commit(self) -> None:
         """Commit up to the last entry that a majority holds (PROTOCOL rules 6 and 7)."""
         state = self._state
-        if not state.is_leader or state.commit == state.log.last.index:
+        if not state.is_leader or state.commit_index == state.log.last.index:
             return
         rules, membership = state.rules, state.membership
         positions = [
@@ -74,7 +74,7 @@ class Quorum:
         if rules.counts_toward_quorum(state.id, membership):
             positions.append(state.last_durable)
         commit_point = rules.commit_point_from_positions(positions, len(membership.voters))
-        if commit_point is None or not state.commit < commit_point.index <= len(state.log):
+        if commit_point is None or not state.commit_index < commit_point.index <= len(state.log):
             return
         if rules.may_commit(state.log[commit_point.index], state.term):
             state.commit_as_leader(commit_point.index)

@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.types import NEVER, Executed, Re
 class PendingTransfer:
     """A transfer of leadership that is under way, and the client that asked for it."""
 
-    source: str
+    client: str
     request: RequestId
     target: NodeId
     sent_timeout_now: bool = False
@@ -105,7 +105,7 @@ class LeadershipTransfer:
         assert pending is not None
         self.wake_at = NEVER
         self._resume_writes()
-        self._state.outbox.answer(pending.source, pending.request, answer)
+        self._state.outbox.answer(pending.client, pending.request, answer)
 
     def _resume_writes(self) -> None:
         self._state.is_transferring = False

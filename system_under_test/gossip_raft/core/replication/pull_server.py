@@ -89,15 +89,18 @@ class PullServer:
         if (
             seen is not None
             and state.log.last is seen[0]
-            and state.known_commit == seen[1]
+            and state.known_commit_index == seen[1]
             and state.term == seen[2]
             and state.now < self.wake_at
         ):
             return
-        self._last_checked = (state.log.last, state.known_commit, state.term)
+        self._last_checked = (state.log.last, state.known_commit_index, state.term)
         commit_deadline = Nanos(state.now + state.config.commit_news_delay_ns)
         for puller, pull in tuple(self._pending.items()):
-            if pull.deadline > commit_deadline and state.known_commit > pull.body.commit.index:
+            if (
+                pull.deadline > commit_deadline
+                and state.known_commit_index > pull.body.commit.index
+            ):
                 pull.deadline = commit_deadline
             if self._is_due(pull):
                 del self._pending[puller]

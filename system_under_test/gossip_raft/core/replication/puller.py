@@ -187,7 +187,7 @@ class Puller:
         if retried is not None and retried.retry_timeout is not None:
             retry_timeout = Nanos(2 * retried.retry_timeout)
         elif self._transfer.is_pulling_from(source) and state.rules.installs_snapshot(
-            self._transfer.position, state.known_commit
+            self._transfer.position, state.known_commit_index
         ):
             wait = Nanos(0)
             body = self._transfer.next_pull(config.snapshot_chunk_bytes)
@@ -259,7 +259,7 @@ class Puller:
             return
         keep = common_point(state.log.term_ends, mismatch.runs)
         if keep.index < mismatch.base.index and state.rules.installs_snapshot(
-            mismatch.base, state.known_commit
+            mismatch.base, state.known_commit_index
         ):
             # The logs diverge at an entry that the source has compacted, so we cannot get its
             # entries from there on.
@@ -272,7 +272,7 @@ class Puller:
         source = NodeId(message.source)
         if not self._complete_pull(message):
             return
-        if state.rules.installs_snapshot(too_old.snapshot, state.known_commit):
+        if state.rules.installs_snapshot(too_old.snapshot, state.known_commit_index):
             self._start_snapshot_transfer(source, too_old.snapshot)
         else:
             self._denylist_source(source)  # The source has nothing that we lack.
@@ -283,7 +283,7 @@ class Puller:
         is_expected = self._complete_pull(message)
         if not self._may_pull or not (is_expected or self._transfer.is_next_chunk(chunk)):
             return
-        if not state.rules.installs_snapshot(chunk.position, state.known_commit):
+        if not state.rules.installs_snapshot(chunk.position, state.known_commit_index):
             if is_expected:  # Otherwise the chunk is just late, and the source is not at fault.
                 self._denylist_source(source)
             return
@@ -304,7 +304,7 @@ class Puller:
 
     def _start_snapshot_transfer(self, source: NodeId, snapshot: Position) -> None:
         state = self._state
-        if not state.rules.installs_snapshot(self._transfer.position, state.known_commit):
+        if not state.rules.installs_snapshot(self._transfer.position, state.known_commit_index):
             self._transfer.reset()  # We already have the entries that the old transfer covers.
         self._transfer.start(source, snapshot)
 

@@ -53,7 +53,7 @@ class Recovery:
 
     def maybe_finish(self) -> None:
         """End the recovery from a lost disk, if all peers know of it and our log has caught up."""
-        if self._target_index is not None and self._state.commit >= self._target_index:
+        if self._target_index is not None and self._state.commit_index >= self._target_index:
             self._target_index = None
             if self._all_peers_acked:  # Others may have joined since the target was set.
                 self._state.finish_recovery()

@@ -75,11 +75,11 @@ class Admission:
             return Unavailable("leadership is being transferred")
         if not state.rules.has_capacity(waiting, config.writes_waiting_max):
             return _overloaded(f"{waiting} writes are waiting")
-        pending = state.log.bytes_after(state.commit)
+        pending = state.log.bytes_after(state.commit_index)
         size_bytes = bytes_of_commands(put.commands)
         if not state.rules.has_capacity_for(pending, size_bytes, config.uncommitted_bytes_max):
             return _overloaded(f"{pending:,} bytes are not yet committed")
-        pending = state.log.operations_after(state.commit)
+        pending = state.log.operations_after(state.commit_index)
         operations = count_operations(put.commands)
         if not state.rules.has_capacity_for(pending, operations, config.uncommitted_operations_max):
             return _overloaded(f"{pending:,} operations are not yet committed")

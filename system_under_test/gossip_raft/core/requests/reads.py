@@ -94,7 +94,7 @@ class Reads:
             if entries and budget_bytes < 0:
                 break
             entries.append(entry)
-        answer = LogEntries(tuple(entries), state.applied, self._machine.raw_compacted)
+        answer = LogEntries(tuple(entries), state.applied_index, self._machine.raw_compacted)
         state.outbox.answer(message.source, message.request, answer)
 
     def on_heartbeat_reply(self, message: Message) -> None:
@@ -190,13 +190,13 @@ class Reads:
         for waiting in reversed(self.waiting):
             if waiting.read_index is not None:
                 break
-            waiting.read_index = state.rules.read_index(state.commit, state.applied)
+            waiting.read_index = state.rules.read_index(state.commit_index, state.applied_index)
 
     def _is_answerable(self, waiting: WaitingRead) -> bool:
         return self._is_applied(waiting) and self._is_confirmed(waiting.min_heartbeat_id)
 
     def _is_applied(self, waiting: WaitingRead) -> bool:
-        return waiting.read_index is not None and self._state.applied >= waiting.read_index
+        return waiting.read_index is not None and self._state.applied_index >= waiting.read_index
 
     def _is_confirmed(self, min_heartbeat_id: RequestId) -> bool:
         state = self._state
@@ -208,7 +208,7 @@ class Reads:
 
     def _answer(self, source: str, request: RequestId, read: ReadKeys) -> None:
         values = self._machine.read(read.keys)
-        answer = Values(self._state.applied, read.consistency, values)
+        answer = Values(self._state.applied_index, read.consistency, values)
         self._state.outbox.answer(source, request, answer)
 
     def _on_step_down(self) -> None:

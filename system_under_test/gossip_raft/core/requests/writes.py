@@ -188,7 +188,7 @@ class Writes:
         self._leader_term = state.term
         self._pending = {
             entry.session.client: (entry.session.sequence, Position(entry.term, entry.index))
-            for entry in state.log.entries_after(state.applied, len(state.log))
+            for entry in state.log.entries_after(state.applied_index, len(state.log))
             if entry.session is not None
         }
 

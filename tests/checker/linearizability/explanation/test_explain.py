@@ -149,7 +149,7 @@ def test_a_read_that_goes_backwards_names_the_read_before_it() -> None:
     )
 
 
-def test_a_failed_cas_tells_a_stale_value_as_well_as_a_read() -> None:
+def test_a_failed_cas_shows_a_stale_value_as_well_as_a_read() -> None:
     anomaly = the_anomaly(
         """
         0: write x 1            [1, 2]
@@ -207,7 +207,7 @@ def test_two_values_that_were_both_there_all_the_time_exclude_each_other() -> No
     )
 
 
-def test_values_changed_into_each_other_are_there_in_one_stretch() -> None:
+def test_values_changed_into_each_other_are_there_in_one_zone() -> None:
     anomaly = the_anomaly(
         """
         3: write x 18: unknown     [379, ?]
@@ -470,7 +470,7 @@ def test_a_set_that_was_read_without_an_element(count: int) -> None:
     )
 
 
-def test_no_append_is_accused_if_the_first_impossible_answer_is_too_hard_to_find() -> None:
+def test_no_append_is_blamed_if_the_first_impossible_answer_is_too_hard_to_find() -> None:
     appends = "".join(f"{n}: append x {n}: ok [{n}, {20 + n}]\n" for n in range(7))
     history = parse_history(f"{appends}9: read x -> [1, 0, 1, 2, 3, 4, 5, 6] [40, 50]")
     verdict = check(history, AppendList(), budget=Budget(states_max=200))
@@ -512,7 +512,7 @@ def test_a_failed_append_whose_element_was_read_is_part_of_the_evidence() -> Non
     assert (anomaly.evidence, anomaly.culprit) == ((0, 1), 1)
 
 
-def test_where_no_sentence_fits_it_says_who_can_have_written_what_was_seen() -> None:
+def test_where_no_message_fits_it_says_who_can_have_written_what_was_seen() -> None:
     case = Case(ops=1_000, clients=10, fault=Fault.MIXED_UP)
     verdict = check(object_history(case, seed=3), CasRegister())
     assert isinstance(verdict, Invalid)
@@ -531,15 +531,15 @@ def test_where_no_sentence_fits_it_says_who_can_have_written_what_was_seen() -> 
     ("fault", "seed"),
     [(fault, seed) for fault in (Fault.STALE, Fault.WORN_OUT) for seed in (5, 8, 11, 19)],
 )
-def test_the_sentence_accuses_the_first_impossible_answer(fault: Fault, seed: int) -> None:
+def test_the_message_blames_the_first_impossible_answer(fault: Fault, seed: int) -> None:
     history = object_history(Case(ops=300, clients=4, fault=fault), seed=seed)
     verdict = check(history, CasRegister())
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert anomaly.culprit is not None
-    accused = f"rocess {history.op(anomaly.culprit).process}"
-    assert f"{accused} " in (anomaly.headline or anomaly.explanation)
-    assert f"{accused}:" in anomaly.details[0]
+    blamed = f"rocess {history.op(anomaly.culprit).process}"
+    assert f"{blamed} " in (anomaly.headline or anomaly.explanation)
+    assert f"{blamed}:" in anomaly.details[0]
 
 
 def test_a_stale_text_among_repeated_values_is_shown_with_three_operations() -> None:

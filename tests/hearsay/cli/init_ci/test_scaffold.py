@@ -45,7 +45,7 @@ def contents() -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path().rglob("*") if path.is_file()}
 
 
-def words_of(workflow: str | Path, command: str) -> list[str]:
+def argv_of(workflow: str | Path, command: str) -> list[str]:
     """Return the words of the workflow's script that begins with ``command``."""
     steps = yaml.safe_load(Path(workflow).read_text())["jobs"]["nightly"]["steps"]
     (script,) = (step["run"] for step in steps if step.get("run", "").startswith(command))
@@ -54,8 +54,8 @@ def words_of(workflow: str | Path, command: str) -> list[str]:
 
 def system_of(workflow: str | Path = WORKFLOW) -> str:
     """Follow a workflow to its nox session, and that to its campaign; return the system there."""
-    words = words_of(workflow, "python -m nox")
-    noxfile = Path(words[words.index("-f") + 1] if "-f" in words else "noxfile.py")
+    args = argv_of(workflow, "python -m nox")
+    noxfile = Path(args[args.index("-f") + 1] if "-f" in args else "noxfile.py")
     texts = (
         it.value for it in ast.walk(ast.parse(noxfile.read_text())) if type(it) is ast.Constant
     )
@@ -85,7 +85,7 @@ def test_our_own_workflow_begins_with_the_one_that_users_get() -> None:
     for written, ours in (
         ('name: "hearsay"', "name: nightly"),
         (f'"{sys.version_info.major}.{sys.version_info.minor}"', '"3.11"'),
-        (words_of(WORKFLOW, "python -m pip")[-1], "-c requirements.lock -e ."),
+        (argv_of(WORKFLOW, "python -m pip")[-1], "-c requirements.lock -e ."),
         ("30m", "1h"),
     ):
         theirs = theirs.replace(written, ours)
@@ -96,7 +96,7 @@ def test_a_deterministic_job_builds_and_caches_the_kernel_before_its_campaign() 
     write_nightly(None, deterministic=True)
     workflow = yaml.safe_load(Path(".github/workflows/hearsay.yml").read_text())
     steps = [step.get("run") or step["uses"] for step in workflow["jobs"]["nightly"]["steps"]]
-    built = next(place for place, step in enumerate(steps) if "hearsay kernel" in step)
+    built = next(position for position, step in enumerate(steps) if "hearsay kernel" in step)
     assert "cache/save" in steps[built + 1]
     assert "nox -s nightly" in steps[built + 2]
     assert tomllib.loads(Path("nightly.toml").read_text())["matrix"][0]["deterministic"] is True
@@ -109,7 +109,7 @@ def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
     write_nightly(None)
     assert system_of() == "my_system.py"
     assert read_spec(Path("nightly.toml"))[0].matrix[0].randomize
-    assert Path(words_of(WORKFLOW, "python -m pip")[-1]).read_bytes() == b"wheel"
+    assert Path(argv_of(WORKFLOW, "python -m pip")[-1]).read_bytes() == b"wheel"
     assert capsys.readouterr().out.count("wrote ") == 6
 
     put("nightly.toml", Path("nightly.toml").read_text() + "nodes = 1\n")
@@ -156,13 +156,13 @@ def test_a_bundled_system_gets_its_driver_from_the_address_of_hearsay(
     write_nightly("postgres_failover")
     assert system_of() == "postgres_failover"
     assert (
-        words_of(WORKFLOW, "python -m pip")[-1] == "hearsay[postgres] @ git+https://example.org/h@1"
+        argv_of(WORKFLOW, "python -m pip")[-1] == "hearsay[postgres] @ git+https://example.org/h@1"
     )
     assert not list(Path().rglob("*.whl"))
 
 
 @pytest.mark.parametrize(
-    ("given", "said"),
+    ("given", "message"),
     [
         (None, r"several files here describe a system \(a.py, b.py\)"),
         ("server.py", "has no 'system'"),
@@ -175,10 +175,10 @@ def test_a_bundled_system_gets_its_driver_from_the_address_of_hearsay(
         ("${{ x }}/a.py", "cannot name this folder"),
     ],
 )
-def test_nothing_is_written_without_one_system(given: str | None, said: str) -> None:
+def test_nothing_is_written_without_one_system(given: str | None, message: str) -> None:
     for name, text in {"a.py": SYSTEM, "b.py": SYSTEM, "server.py": "", "broken.py": "("}.items():
         put(name, text)
     before = contents()
-    with pytest.raises(BadInput, match=f"(?i){said}"):
+    with pytest.raises(BadInput, match=f"(?i){message}"):
         write_nightly(given)
     assert contents() == before

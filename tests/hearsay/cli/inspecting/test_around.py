@@ -99,13 +99,13 @@ def test_options_that_select_nothing_print_no_table(
 
 
 @pytest.mark.parametrize(
-    ("option", "said"),
+    ("option", "message"),
     [
         ("--outcome=ok", "No operation matches --outcome ok and --from 900 together"),
         ("--who=p0", "No line matches --from 900"),
     ],
 )
-def test_json_stays_empty_when_nothing_matches(tmp_path: Path, option: str, said: str) -> None:
+def test_json_stays_empty_when_nothing_matches(tmp_path: Path, option: str, message: str) -> None:
     done = hearsay_here("log", run_with(tmp_path, valid()).path, option, "--from=900", "--json")
     assert (done.returncode, done.stdout) == (0, "")
-    assert done.stderr.startswith(f"{said} (out of ")
+    assert done.stderr.startswith(f"{message} (out of ")

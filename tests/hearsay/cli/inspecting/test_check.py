@@ -244,7 +244,7 @@ TRANSACTIONS = """
     ("text", "workload", "without"),
     [(OBJECT, None, NEVER_NEEDED + NOT_FOR_OBJECTS), (TRANSACTIONS, "append", NEVER_NEEDED)],
 )
-def test_a_small_file_is_judged_without_what_takes_long_to_import(
+def test_a_small_file_is_checked_without_what_takes_long_to_import(
     tmp_path: Path, text: str, workload: str | None, without: tuple[str, ...]
 ) -> None:
     path = tmp_path / "history.edn"
@@ -295,7 +295,7 @@ def test_no_such_run_exits_2(tmp_path: Path) -> None:
         (("linearizable", "--staleness-max", "1"), 2),
     ],
 )
-def test_a_weaker_condition_can_be_asked(
+def test_a_weaker_condition_can_be_requested(
     stale: Path, condition: tuple[str, ...], status: int
 ) -> None:
     done = hearsay_here("check", stale, "--consistency-model", *condition)

@@ -45,7 +45,7 @@ def page(*calls: str) -> str:
     return f"<!doctype html>\n<title>Porcupine</title>\nconst data = {data}\n"
 
 
-def judged(folder: Path, options: str, text: str) -> ExitCode:
+def checked(folder: Path, options: str, text: str) -> ExitCode:
     (file := folder / "history").write_text(text)
     return ExitCode(hearsay_here("check", file, *options.split()).returncode)
 
@@ -225,7 +225,7 @@ The history has a "?" where the test fills in one of the two answers.
 def test_one_answer_decides(name: str, tmp_path: Path) -> None:
     options, text, right, wrong = CORNERS[name]
     filled = (text.replace(" ?", f" {v}").replace("[?", f"[{v}") for v in (right, wrong))
-    assert [judged(tmp_path, options, each) for each in filled] == [
+    assert [checked(tmp_path, options, each) for each in filled] == [
         ExitCode.VALID,
         ExitCode.INVALID,
     ]
@@ -253,4 +253,4 @@ def test_one_answer_decides(name: str, tmp_path: Path) -> None:
     ],
 )
 def test_unchecked_history_is_not_valid(options: str, text: str, tmp_path: Path) -> None:
-    assert judged(tmp_path, options, text) is ExitCode.INCONCLUSIVE
+    assert checked(tmp_path, options, text) is ExitCode.INCONCLUSIVE

@@ -222,7 +222,7 @@ def report(folder: Path, exchanges: list[Exchange]) -> CompletedProcess[str]:
         ([get({})], INVALID),
     ],
 )
-def test_a_report_of_etcd_is_judged_as_a_store(
+def test_a_report_of_etcd_is_checked_as_a_store(
     exchanges: list[Exchange], verdict: int, tmp_path: Path
 ) -> None:
     done = report(tmp_path, exchanges)
@@ -262,7 +262,7 @@ def test_an_unknown_field_in_a_report_is_refused_with_its_file(tmp_path: Path) -
         (edn("generate 1", "generate 2"), "--workload unique-ids"),
     ],
 )
-def test_a_hint_names_options_that_judge_the_file_rightly(
+def test_a_hint_names_options_that_check_the_file_rightly(
     text: str, options: str, check: Check
 ) -> None:
     done = check(text, "")

@@ -38,8 +38,8 @@ def test_runs_are_listed_oldest_first_and_filtered(store: Path) -> None:
     assert seeds(store, "--verdict", "invalid", "--fault", "kill", "--bug", "any") == [2]
     assert seeds(store, "--since", "2026-01-02", "--until", "2026-01", "--rebuild") == [2]
     table = hearsay_here("runs", "--store", store).stdout
-    for words in ("20260102T030405Z-2", "invalid", "stale-read", "not judged"):
-        assert words in table
+    for text in ("20260102T030405Z-2", "invalid", "stale-read", "not judged"):
+        assert text in table
 
 
 def test_runs_show_system_and_workload_in_80_columns(

@@ -51,7 +51,7 @@ def test_another_pipe_is_read_too(folder: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("data", "typed", "said"),
+    ("data", "typed", "message"),
     [
         (BROKEN, "check -", "standard input: line 2"),
         (gzip.compress(BROKEN, mtime=0), "log -", "standard input: line 2"),
@@ -62,10 +62,10 @@ def test_another_pipe_is_read_too(folder: Path) -> None:
     ],
     ids=range(6),
 )
-def test_bad_input_is_named(data: bytes, typed: str, said: str, folder: Path) -> None:
+def test_bad_input_is_named(data: bytes, typed: str, message: str, folder: Path) -> None:
     done = piped(data, typed, folder)
     assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.startswith(f"hearsay: {said}")
+    assert done.stderr.startswith(f"hearsay: {message}")
 
 
 def test_a_terminal_is_not_waited_for(folder: Path) -> None:

@@ -12,7 +12,7 @@ from hearsay.cli.inspecting.systems import (
     file_of,
     read_system_info,
     show_systems,
-    write_starter,
+    write_template,
 )
 from hearsay.planning.system_file import load_system
 from hearsay.runs.system_table import SYSTEMS
@@ -41,7 +41,7 @@ def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(
-    ("name", "file", "said"),
+    ("name", "file", "message"),
     [
         ("redis", "redis.py", "would shadow a package"),
         ("pysyncobj", "pysyncobj.py", "would shadow a package"),
@@ -52,9 +52,9 @@ def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> 
     ],
 )
 def test_a_copy_that_cannot_be_made_says_why(
-    tmp_path: Path, name: str | None, file: str, said: str
+    tmp_path: Path, name: str | None, file: str, message: str
 ) -> None:
-    with pytest.raises(BadInput, match=said):
+    with pytest.raises(BadInput, match=message):
         copy_system(name, tmp_path / file)
     assert list(tmp_path.iterdir()) == []
 
@@ -66,5 +66,5 @@ def test_a_mistyped_name_is_answered_with_the_one_that_was_meant() -> None:
 
 def test_the_start_of_a_system_can_be_loaded(tmp_path: Path) -> None:
     start = tmp_path / "started_system.py"
-    write_starter(start)
+    write_template(start)
     assert type(load_system(str(start))).__name__ == "MySystem"

@@ -129,7 +129,7 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
 
 
 @pytest.mark.deep
-def test_the_same_command_begins_anew_since_the_system_may_have_changed(tmp_path: Path) -> None:
+def test_the_same_command_begins_afresh_since_the_system_may_have_changed(tmp_path: Path) -> None:
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
     process = started(*arguments)
@@ -216,7 +216,7 @@ def test_a_wrong_file_or_option_exits_2_and_leaves_nothing(tmp_path: Path) -> No
     assert not (tmp_path / "runs").exists()
 
 
-def test_ci_is_told_why_a_campaign_could_not_run(tmp_path: Path) -> None:
+def test_ci_learns_why_a_campaign_could_not_run(tmp_path: Path) -> None:
     file = written(tmp_path, 'known = "known.toml"\n' + SIMULATED)
     (tmp_path / "known.toml").write_text('[[known]]\nsignature = "a: b"\nreason = " "\n')
     step, cases = tmp_path / "step.md", tmp_path / "new" / "junit.xml"
@@ -237,7 +237,7 @@ def test_the_argument_may_name_a_system(system: str) -> None:
 
 
 @pytest.mark.deep
-def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> None:
+def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) -> None:
     text = '[budget]\ngroups = 0\n[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
     arguments = (
         *("campaign", written(tmp_path, text), "--store", tmp_path / "runs", "--seed", "0"),
@@ -279,7 +279,7 @@ def test_options_add_to_a_file_and_a_failure_is_told_once(tmp_path: Path) -> Non
 def test_progress_is_a_line_a_minute_even_if_no_run_ends(
     limit: int | None, lines: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    coordinator = Mock(elapsed_s=0, tasks=(), findings=CampaignResults())
+    coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = limit
     screen = CampaignProgress(Terminal())
     screen.attach(coordinator, "small/1", None)
@@ -291,7 +291,7 @@ def test_progress_is_a_line_a_minute_even_if_no_run_ends(
 
 
 def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
-    coordinator = Mock(elapsed_s=90, tasks=(), findings=CampaignResults())
+    coordinator = Mock(elapsed_s=90, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = 180
     console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
     with CampaignProgress(console) as screen:

@@ -22,7 +22,7 @@ from tests.processes import ROOT
 
 
 @pytest.mark.parametrize("open_report", [True, False])
-def test_only_the_last_report_is_opened_and_only_if_asked(
+def test_only_the_last_report_is_opened_and_only_if_requested(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capfd: pytest.CaptureFixture[str],

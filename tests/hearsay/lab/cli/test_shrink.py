@@ -48,7 +48,7 @@ def test_a_valid_run_is_nothing_to_shrink(tmp_path: Path) -> None:
     assert len(done.stderr.splitlines()) == 1, done.stderr
 
 
-def test_a_live_run_must_be_judged_before_it_is_shrunk(tmp_path: Path) -> None:
+def test_a_live_run_must_be_checked_before_it_is_shrunk(tmp_path: Path) -> None:
     plan = sample_plan(1, PLAIN)
     run = RunStore(tmp_path).create(new_record(plan.options, "hearsay run --seed 1", (), 17))
     done = hearsay_here("shrink", "latest", "--store", tmp_path)

@@ -21,7 +21,7 @@ FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")
 
 
 @pytest.mark.deep
-def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
+def test_second_interrupt_still_reports_what_was_checked(tmp_path: Path) -> None:
     # SIGINT can arrive twice when somebody interrupts the whole process group.
     process = subprocess.Popen(
         command(
@@ -57,7 +57,7 @@ def test_second_interrupt_still_reports_what_was_judged(tmp_path: Path) -> None:
 
 
 @pytest.mark.deep
-def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> None:
+def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> None:
     # Several runs may be under way when the last failure comes.
     done = hearsay(
         *("simulate", "--seeds", "0..99999", "--jobs", "2", "--failures", "1"),

@@ -25,7 +25,7 @@ SHORT_S = 0.3
 HOUR = Nanos(3_600_000_000_000)
 
 
-class Asked:
+class Recorder:
     """A server that answers every request, and a client that calls it through a proxy.
 
     The test gives each call a name, which travels in the request's field ``envelope.cluster``.
@@ -47,16 +47,16 @@ class Asked:
 
         Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
-        return await self._ask(wire.HeartbeatRequest(), name, timeout_s)
+        return await self._request(wire.HeartbeatRequest(), name, timeout_s)
 
     async def status(self, name: str, timeout_s: float = DEADLINE_S) -> str:
         """Send a status request.
 
         Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
-        return await self._ask(wire.StatusRequest(), name, timeout_s)
+        return await self._request(wire.StatusRequest(), name, timeout_s)
 
-    async def _ask(self, request: Any, name: str, timeout_s: float) -> str:
+    async def _request(self, request: Any, name: str, timeout_s: float) -> str:
         request.envelope.cluster = name
         try:
             reply: Any = await self._peer.call(request, timeout_s)
@@ -71,11 +71,11 @@ class Asked:
 
 
 @asynccontextmanager
-async def asked() -> AsyncIterator[Asked]:
+async def request_for() -> AsyncIterator[Recorder]:
     async with ProxyLayer(["n"], random.Random(3)) as layer:
         host, at = layer.address(CLIENTS, "n")
         peer = Peer(f"{host}:{at}")
-        server = Asked(layer, peer)
+        server = Recorder(layer, peer)
         serving, port = await start_server(GOSSIP_RAFT, server.serve, "127.0.0.1:0")
         layer.retarget("n", "127.0.0.1", port)
         yield server
@@ -84,7 +84,7 @@ async def asked() -> AsyncIterator[Asked]:
 
 
 async def test_calls_that_nothing_meets_pass() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(Lossy())
         names = [f"h{number}" for number in range(200)]
         assert await asyncio.gather(*map(server.heartbeat, names)) == names
@@ -92,23 +92,23 @@ async def test_calls_that_nothing_meets_pass() -> None:
 
 @pytest.mark.parametrize("how", ["heartbeat", "status"])
 async def test_dropped_requests_are_not_heard_and_others_are(how: str) -> None:
-    async with asked() as server:
+    async with request_for() as server:
         method = "HeartbeatRPC" if how == "heartbeat" else "StatusRPC"
         dropped = RpcFault(RpcFaultKind.DROP_REQUEST, methods=(method,))
         await server.impose(dropped)
-        ask = server.heartbeat if how == "heartbeat" else server.status
+        request = server.heartbeat if how == "heartbeat" else server.status
         other = server.status if how == "heartbeat" else server.heartbeat
-        assert await ask("lost", SHORT_S) == "DEADLINE_EXCEEDED"
+        assert await request("lost", SHORT_S) == "DEADLINE_EXCEEDED"
         assert await other("heard") == "heard"
         assert [heard.partition(" ")[2] for heard in server.heard] == ["heard"]
         assert (
             "dropped 1 request on 1 link" in (await server.layer.lift([THERE], dropped)).description
         )
-        assert await ask("again") == "again"
+        assert await request("again") == "again"
 
 
 async def test_a_call_is_executed_whose_reply_is_dropped() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(RpcFault(RpcFaultKind.DROP_REPLY, methods=("HeartbeatRPC",)))
         assert await server.heartbeat("silent", SHORT_S) == "DEADLINE_EXCEEDED"
         assert server.heard == ["HeartbeatRequest silent"]
@@ -118,7 +118,7 @@ async def test_a_call_is_executed_whose_reply_is_dropped() -> None:
 
 
 async def test_a_repeated_request_is_heard_twice_and_answered_once() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(RpcFault(RpcFaultKind.DUPLICATE))
         assert await server.heartbeat("one") == "one"
         assert await server.heartbeat("two") == "two"
@@ -129,7 +129,7 @@ async def test_a_repeated_request_is_heard_twice_and_answered_once() -> None:
 
 
 async def test_a_held_back_request_comes_when_that_is_lifted() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         late = RpcFault(RpcFaultKind.DELAY, methods=("HeartbeatRPC",), latency_ns=HOUR)
         await server.impose(late)
         waiting = asyncio.ensure_future(server.heartbeat("late"))
@@ -141,7 +141,7 @@ async def test_a_held_back_request_comes_when_that_is_lifted() -> None:
 
 
 async def test_a_request_is_overtaken_by_the_next() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(RpcFault(RpcFaultKind.REORDER, methods=("HeartbeatRPC",)))
         first = asyncio.ensure_future(server.heartbeat("first"))
         while not server.heard:
@@ -151,8 +151,8 @@ async def test_a_request_is_overtaken_by_the_next() -> None:
         assert "StatusRequest overtaking" in server.heard
 
 
-async def test_a_call_fails_with_the_status_that_was_asked_for() -> None:
-    async with asked() as server:
+async def test_a_call_fails_with_the_status_that_was_requested() -> None:
+    async with request_for() as server:
         await server.impose(RpcFault(RpcFaultKind.FAIL, status=8))
         assert await server.heartbeat("x") == "RESOURCE_EXHAUSTED"
         assert await server.status("y") == "RESOURCE_EXHAUSTED"
@@ -161,7 +161,7 @@ async def test_a_call_fails_with_the_status_that_was_asked_for() -> None:
 
 
 async def test_loss_loses_replies_on_their_way_back() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(Lossy(loss=1.0), BACK)
         assert await server.heartbeat("x", SHORT_S) == "DEADLINE_EXCEEDED"
         assert server.heard == ["HeartbeatRequest x"]
@@ -169,7 +169,7 @@ async def test_loss_loses_replies_on_their_way_back() -> None:
 
 
 async def test_loss_holds_replies_up_and_they_come() -> None:
-    async with asked() as server:
+    async with request_for() as server:
         await server.impose(Lossy(straggling=1.0), BACK)
         names = [f"h{number}" for number in range(20)]
         assert await asyncio.gather(*map(server.heartbeat, names)) == names

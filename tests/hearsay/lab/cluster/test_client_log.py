@@ -21,22 +21,20 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, RequestId
 from tests.ops import op_of
 
-QUESTION = Message(
-    "p3", "n1", RequestId(1), NO_TERM, (), ReadKeys(("x",), Consistency.LINEARIZABLE)
-)
+REQUEST = Message("p3", "n1", RequestId(1), NO_TERM, (), ReadKeys(("x",), Consistency.LINEARIZABLE))
 
 
 def answer(body: NotLeader | Values) -> Message:
-    return structs.replace(QUESTION, source="n1", target="p3", body=body)
+    return structs.replace(REQUEST, source="n1", target="p3", body=body)
 
 
 def test_attempts_are_read_back_on_the_clock_of_the_journal(tmp_path: Path) -> None:
     path = tmp_path / "clients.jsonl"
     log = ClientLog(path)
-    log.record_attempt(QUESTION, 1_100, 1_300, answer(NotLeader(NodeId("n0"))))
+    log.record_attempt(REQUEST, 1_100, 1_300, answer(NotLeader(NodeId("n0"))))
     values = Values(LogIndex(1), Consistency.LINEARIZABLE, (None,))
-    log.record_attempt(QUESTION, 1_400, 1_500, answer(values))
-    log.record_attempt(QUESTION, 1_600, 1_900, "cannot be reached")
+    log.record_attempt(REQUEST, 1_400, 1_500, answer(values))
+    log.record_attempt(REQUEST, 1_600, 1_900, "cannot be reached")
     log.close()
     path.write_bytes(path.read_bytes() + b'{"client":"p3","no')
     assert read_attempts(path, 1_000) == [
@@ -59,9 +57,9 @@ def test_a_run_without_such_a_file_has_no_attempts(tmp_path: Path) -> None:
 def test_after_its_end_or_on_a_full_disk_nothing_is_written_and_nothing_raised() -> None:
     log = ClientLog(Path("/dev/full"))
     for _ in range(2_000):
-        log.record_attempt(QUESTION, 1, 2, "gave no answer in time")
+        log.record_attempt(REQUEST, 1, 2, "gave no answer in time")
     log.close()
-    log.record_attempt(QUESTION, 1, 2, "gave no answer in time")
+    log.record_attempt(REQUEST, 1, 2, "gave no answer in time")
 
 
 def test_every_attempt_belongs_to_the_operation_under_way_when_it_was_made() -> None:

@@ -158,7 +158,7 @@ def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None
     assert verdict.anomalies[0].nodes == (B, C)
 
 
-def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
+def test_removed_nodes_learners_and_lost_disks_are_reported() -> None:
     two = Membership((A, B), (C,))
     leading = status(A, "leader", at(2, 9), leader=A, membership=two)
     settled = {node: status(node, "follower", at(2, 9), leader=A) for node in (B, C)}
@@ -174,7 +174,7 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
 
 
 @pytest.mark.parametrize(
-    ("bug", "said"),
+    ("bug", "message"),
     deep_after(
         1,
         [
@@ -185,13 +185,13 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
     ),
 )
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
-    bug: str, said: str, monkeypatch: pytest.MonkeyPatch
+    bug: str, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # These clusters never settle, so a shorter wait saves time.
     monkeypatch.setattr(run, "SETTLE_MAX", Nanos(20 * SECOND))
     for seed in range(40):
         plan = plan_for_mutant(seed, CATALOGUE[bug], guided=seed % 2 == 0)
-        if "lost its disk" in said:
+        if "lost its disk" in message:
             plan = sample_plan(seed, {"bug": bug, "nodes": 3, "faults": ("damage:wipe",)})
         simulated = simulate(plan)
         verdict = check_liveness(simulated.events, simulated.traces)
@@ -204,7 +204,7 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
                 for i, wait in enumerate(settled.waits)
             )
             assert any("campaigned; votes: " in line for line in anomaly.details)
-            if any(said in line for line in anomaly.details):
+            if any(message in line for line in anomaly.details):
                 return
     pytest.fail("it never kept the cluster from rest for that reason")
 

@@ -46,17 +46,17 @@ def pulling(*terms: int, then: tuple[NodeEvent, ...] = ()) -> ClusterTraces:
 
 
 @pytest.mark.parametrize(
-    ("teller", "blamed", "rule"),
+    ("sender", "blamed", "rule"),
     [
         ("n0", ("n0",), blame.RULE_REPORT_MISMATCH),
         ("gossip", (), blame.RULE_GOSSIPED_COMMIT),
         ("", (), blame.RULE_FOLLOWER_COMMIT),
     ],
 )
-def test_a_wrong_commit_is_the_fault_of_the_source_only_if_it_told_so(
-    teller: str, blamed: tuple[str, ...], rule: str
+def test_a_wrong_commit_is_the_fault_of_the_source_only_if_it_reported_so(
+    sender: str, blamed: tuple[str, ...], rule: str
 ) -> None:
-    found = blame.diagnose_commit(pulling(1, 1, then=(Committed(9, 2, 1, None, teller),)), "n1", 9)
+    found = blame.diagnose_commit(pulling(1, 1, then=(Committed(9, 2, 1, None, sender),)), "n1", 9)
     assert (found.nodes, found.rule) == (blamed, rule)
 
 
@@ -111,7 +111,7 @@ def test_a_snapshot_is_wrong_only_if_several_others_agree() -> None:
     ],
     ids=["refused", "no rollback", "unanswered", "waits", "refused once", "has everything"],
 )
-def test_failed_pulls_tell_who_keeps_a_node_behind(
+def test_failed_pulls_show_who_keeps_a_node_behind(
     terms: tuple[int, ...], answers: tuple[bool, ...], blamed: tuple[object, ...]
 ) -> None:
     failed = tuple(PullFailed(10 + n, "n0", answered) for n, answered in enumerate(answers))
@@ -135,16 +135,21 @@ def test_only_a_circle_of_sources_that_lasts_is_blamed() -> None:
     assert stalls.diagnose_source_cycle(run, "n0", 0, 9) is NO_DIAGNOSIS
 
 
-ASKS = RoleChanged(5, "pre_candidate", 0)
+REQUESTS = RoleChanged(5, "pre_candidate", 0)
 STANDS = [RoleChanged(5, "candidate", 1), Voted(5, 1, "n0"), Voted(50, 2, "n0")]
 
 
 @pytest.mark.parametrize(
-    ("n0", "n1", "said", "blamed"),
+    ("n0", "n1", "message", "blamed"),
     [
         ([], [], "nobody stood for election", ((), 0, stalls.RULE_CAMPAIGN)),
-        ([ASKS], [], "only n0 stood", (("n1", "n2"), 0, stalls.RULE_CAMPAIGN)),
-        ([ASKS], [ASKS], "they are a majority", (("n0", "n1"), 5, stalls.RULE_MAJORITY_WINS)),
+        ([REQUESTS], [], "only n0 stood", (("n1", "n2"), 0, stalls.RULE_CAMPAIGN)),
+        (
+            [REQUESTS],
+            [REQUESTS],
+            "they are a majority",
+            (("n0", "n1"), 5, stalls.RULE_MAJORITY_WINS),
+        ),
         (STANDS, [], "in 2 terms; no candidate got more than 1 of 3 votes", (("n0",), 5, "")),
         (
             STANDS,
@@ -156,9 +161,9 @@ STANDS = [RoleChanged(5, "candidate", 1), Voted(5, 1, "n0"), Voted(50, 2, "n0")]
     ids=["nobody", "one asks", "most ask", "too few votes", "enough votes"],
 )
 def test_elections_without_a_winner_are_described(
-    n0: list[NodeEvent], n1: list[NodeEvent], said: str, blamed: tuple[object, ...]
+    n0: list[NodeEvent], n1: list[NodeEvent], message: str, blamed: tuple[object, ...]
 ) -> None:
     run = ClusterTraces({"n0": [booted(), *n0], "n1": [booted(), *n1], "n2": [booted()]})
     found = stalls.diagnose_no_leader(run, ALL, 0, 99, ())
-    assert said in found.description
+    assert message in found.description
     assert found[1:4] == blamed

@@ -52,7 +52,7 @@ def arrows_of(kind: str, arrows: Sequence[Arrow]) -> list[tuple[str, str, int, i
     return [(a.source, a.target, a.departed, a.arrived) for a in arrows if a.kind == kind]
 
 
-def test_votes_entries_commit_points_and_answers_are_told() -> None:
+def test_votes_entries_commit_points_and_answers_are_reported() -> None:
     arrows = list(infer_arrows(traces(), history(), {("p3", 1): 0}, {}))
     assert arrows_of("vote", arrows) == [("n0", "n1", 10, 20), ("n1", "n0", 20, 30)]
     assert arrows_of("entries", arrows) == [("n0", "n1", 110, 130)]
@@ -92,7 +92,7 @@ def test_a_vote_for_who_never_led_is_not_known_to_have_arrived() -> None:
     ]
 
 
-def test_without_a_source_nobody_is_said_to_have_sent_an_entry() -> None:
+def test_without_a_source_nobody_is_claimed_to_have_sent_an_entry() -> None:
     events = traces()
     events["n1"] = [event for event in events["n1"] if not isinstance(event, SourceChosen)]
     assert arrows_of("entries", list(infer_arrows(events, history(), {}, {}))) == []

@@ -88,7 +88,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     ],
     ids=["two votes", "behind", "role", "other death"],
 )
-def test_traces_tell_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
+def test_traces_show_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
     assert NodeDiagnoser([], TRACES).explain(found).description == expected
     # Times of nodes with wrong clocks cannot be compared.
     assert NodeDiagnoser([fault("clock:bump", "n1")], TRACES).explain(found).description == ""
@@ -178,11 +178,11 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
     assert not NodeDiagnoser([], {"n0": [*kept, stepped_down]}).explain(wrote).description
 
 
-def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
+def test_a_node_that_lost_its_data_was_wiped_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
     around = NodeDiagnoser([fault("damage:wipe", "n0")], {"n0": [empty]})
-    sentences = around.explain(violation("terms never go back")).description
-    assert sentences.startswith(
+    messages = around.explain(violation("terms never go back")).description
+    assert messages.startswith(
         "a fault destroyed data of n0 (damage:wipe at 2.000 s); a correct node "
     )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}

@@ -72,7 +72,7 @@ def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
     assert all("answered" in routes[index] for index in answered)
 
 
-def test_traces_tell_where_a_write_was_acknowledged(
+def test_traces_show_where_a_write_was_acknowledged(
     heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
     simulated, captured = heard

@@ -31,7 +31,7 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     assert list(lines(simulate(stored))) == list(lines(last))
 
 
-def test_a_stored_run_with_a_broken_world_is_bad_input(tmp_path: Path) -> None:
+def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path) -> None:
     run = store_run(tmp_path, simulate(sample_plan(0, {"time_s": 1.0})))
     run.record.write_text(run.record.read_text().replace('"rare": ', '"rare": "x", "was": '))
     with pytest.raises(BadInput, match=r"run\.json: world: .*rare"):

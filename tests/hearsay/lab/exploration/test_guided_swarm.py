@@ -38,7 +38,7 @@ def test_the_faults_that_are_needed_are_planned(need: Need) -> None:
     assert all(set(FAULTS_FOR[need]) == set(plan.options.faults) for plan in plans(need))
 
 
-def test_peace_is_such_that_promises_of_time_can_be_judged() -> None:
+def test_the_quiet_period_is_such_that_promises_of_time_can_be_checked() -> None:
     for plan in plans(Need.FAULT_FREE_PERIOD, Need.CRASH):
         timeout = guarantees_of(plan.simulation).time_limits
         assert timeout is not None
@@ -46,7 +46,7 @@ def test_peace_is_such_that_promises_of_time_can_be_judged() -> None:
         assert longest >= timeout.election_ns
 
 
-def test_clocks_run_apart_by_no_more_than_nodes_are_told() -> None:
+def test_clocks_run_apart_by_no_more_than_nodes_assume() -> None:
     for plan in plans(Need.CLOCK_DRIFT, Need.LEASE_READS):
         allowed = plan.simulation.node["clock_drift_max_ppm"]
         drift = plan.simulation.clock.drift_max_ppm

@@ -47,7 +47,7 @@ from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import DropReplies, Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.links.conditions import Slow
-from hearsay.nemesis.plan import Pace
+from hearsay.nemesis.plan import FaultTiming
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import All, Leader, Named, TriggerNode
 from hearsay.nemesis.trigger import BecomesLeader, Restarts
@@ -69,11 +69,11 @@ def planted() -> SimulationResult:
         seed=6, nodes=5, faults=("partition", "kill"), time_s=19.0, rate_hz=20.0,
         bug="minority-commit", workload_options={"retries": "exactly-once"},
     )  # fmt: skip
-    pace = Pace(
+    timing = FaultTiming(
         first_ns=2 * SECOND, duration_min_ns=1_300 * MS, duration_max_ns=1_500 * MS,
         recovery_ns=300 * MS, interval_ns=1_900 * MS, tail_ns=SECOND,
     )  # fmt: skip
-    schedule = plan_faults(options, SIMULATED_FAULTS, pace=pace)
+    schedule = plan_faults(options, SIMULATED_FAULTS, timing=timing)
     return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=5)))
 
 
@@ -107,12 +107,12 @@ def written_down() -> Plan:
 
 def with_final_reads(options: RunOptions) -> Plan:
     """Return a plan like that of a live run: a script, and then the workload's final reads."""
-    drawn = Plan(
+    sampled = Plan(
         options=options,
         schedule=plan_faults(options, SIMULATED_FAULTS),
         simulation=ClusterOptions(nodes=3),
     )
-    listed = scripted_variants(drawn, script_of(simulate(drawn).events, options.concurrency))
+    listed = scripted_variants(sampled, script_of(simulate(sampled).events, options.concurrency))
     return next(plan for plan in listed if plan.script and plan.script.final_reads)
 
 
@@ -182,7 +182,7 @@ def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     assert again == before
 
 
-def test_final_reads_are_shrunk_and_told_like_other_calls() -> None:
+def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
     plan = with_final_reads(RunOptions(seed=1, time_s=3.0, faults=(), bug="stale-read"))
     best = search_from(simulate(plan)).best
     made = [event.call for event in simulate(best).events if isinstance(event, Invoked)]
@@ -239,7 +239,7 @@ def test_a_regression_test_that_is_none_is_refused(tmp_path: Path) -> None:
         read_regression(path)
 
 
-def test_the_story_tells_faults_and_calls_in_the_order_of_time() -> None:
+def test_the_steps_list_faults_and_calls_in_the_order_of_time() -> None:
     plan = small(
         call(300, 1, Write("k0", 1)), faults=(fault(200, 500, Isolate(Named((NodeId("n0"),)))),)
     )
@@ -262,7 +262,7 @@ def test_keys_and_values_are_named_in_the_order_of_their_first_use() -> None:
     ]
 
 
-def test_plain_names_do_not_make_the_final_reads_accuse_correct_nodes() -> None:
+def test_plain_names_do_not_make_the_final_reads_blame_correct_nodes() -> None:
     plan = with_final_reads(RunOptions(seed=1, workload="append", time_s=2.0, rate_hz=5.0))
     assert isinstance(simulate(normalize_names(plan)).verdict(Budget()), Valid)
 
@@ -290,7 +290,7 @@ def test_a_power_loss_becomes_a_kill_if_that_suffices() -> None:
     assert [type(step.fault) for step in faults_of(best)] == [Kill]
 
 
-def test_a_fault_keeps_its_manner() -> None:
+def test_a_fault_keeps_its_variant() -> None:
     seldom = DropReplies(All(), probability=0.1)
     slowed = Isolate(Leader(), how=Slow(Nanos(5)))
     assert [*simpler_faults(seldom), *simpler_faults(slowed)] == []
@@ -303,7 +303,7 @@ def test_a_failure_with_another_signature_is_none() -> None:
     assert not msgspec.structs.replace(regression, kind="log matching").fails()
 
 
-def test_whom_a_settled_run_blames_is_told_once() -> None:
+def test_whom_a_settled_run_blames_is_reported_once() -> None:
     found = failures_in(planted().verdicts(Budget()))
     assert len(found) == len(set(found))
     assert found[0].checker == "raft"

@@ -38,7 +38,7 @@ from tests.system_under_test.gossip_raft.watched import done
 WORKERS: Final = 3
 NAMED: Final = tuple(NodeId(f"n{number}") for number in range(3))
 """The nodes n0 to n2. Faults name only these, because they exist in a cluster of any size."""
-PATIENCE_NS: Final = 120_000 * MS
+TIMEOUT_NS: Final = 120_000 * MS
 
 
 class ClusterMachine(RuleBasedStateMachine):
@@ -83,7 +83,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
         client.call(request_of(call, self.workload.name), ended)
 
-    def _suffer(self, fault: Fault, seed: int) -> None:
+    def _inject(self, fault: Fault, seed: int) -> None:
         self._step(f"{fault}")
         rng = derive_rng(seed, "injection")
         try:
@@ -129,7 +129,7 @@ class ClusterMachine(RuleBasedStateMachine):
             return
         done(heal_all(Controls.of(self._cluster)))
         scheduler = self._cluster.scheduler
-        timeout = scheduler.now + PATIENCE_NS
+        timeout = scheduler.now + TIMEOUT_NS
         problem: str | None = ""
         while problem is not None or self.busy:
             assert scheduler.now < timeout, problem
@@ -144,10 +144,10 @@ class ClusterMachine(RuleBasedStateMachine):
 
     # --- helpers -----------------------------------------------------------------------
 
-    def _begin(self, world: ClusterOptions, seed: int) -> None:
+    def _begin(self, cluster_options: ClusterOptions, seed: int) -> None:
         """Start the cluster and wait for a leader, so that each Hypothesis example has one."""
         self.cluster = cluster = SimulatedCluster(
-            world,
+            cluster_options,
             lambda name: derive_rng(seed, "world", name),
             rules=self.nodes.rules,
             wrap_storage=self.nodes.storage,

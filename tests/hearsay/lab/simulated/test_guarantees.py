@@ -16,7 +16,7 @@ def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> floa
 
     Return infinity if there is no limit.
     """
-    world = ClusterOptions(
+    cluster_options = ClusterOptions(
         nodes=nodes,
         node={
             "election_timeout_min_ns": least_ms * MS,
@@ -26,7 +26,7 @@ def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> floa
         network=NetworkOptions(latency_max_ns=slow_ms * MS, jitter=1.0),
         disk=DiskOptions(sync_max_ns=1 * MS),
     )
-    timeout = guarantees_of(world).time_limits
+    timeout = guarantees_of(cluster_options).time_limits
     return float("inf") if timeout is None else timeout.election_ns / (most_ms * MS)
 
 

@@ -17,11 +17,11 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 class SharesLease(Rules):
     """After the first lease read, all reads rely on the lease."""
 
-    was_asked = False
+    was_called = False
 
     def may_use_lease(self, consistency: Consistency) -> bool:
-        self.was_asked |= consistency is Consistency.LEASE
-        return self.was_asked
+        self.was_called |= consistency is Consistency.LEASE
+        return self.was_called
 
 
 @pytest.mark.deep

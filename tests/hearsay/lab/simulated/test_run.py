@@ -103,7 +103,7 @@ def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_eno
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
 
 
-def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
+def test_every_seed_leaves_its_cluster_time_without_faults() -> None:
     # Undoing a fault may have to wait for a membership change. In such a plan, only the time
     # before the first fault is certain to be free of faults.
     waiting = 0
@@ -111,16 +111,18 @@ def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
         plan = sample_plan(seed, {})
         options, steps = plan.options, plan.schedule.steps
         election_s = int(plan.simulation.node["election_timeout_max_ns"] or 0) / 1e9
-        ended_s, peaces_s = 0.0, []
+        ended_s, quiet_periods_s = 0.0, []
         for step in steps:
-            peaces_s.append(step.at_ns / 1e9 - ended_s - election_s)
+            quiet_periods_s.append(step.at_ns / 1e9 - ended_s - election_s)
             ended_s = max(ended_s, (step.at_ns + step.duration_ns) / 1e9)
         if options.at_once != 1 and any(isinstance(s.fault, MembershipFault) for s in steps):
             waiting += 1
-            peaces_s = peaces_s[:1]
+            quiet_periods_s = quiet_periods_s[:1]
         else:
-            peaces_s.append(options.time_s - ended_s - election_s)
-        calls = options.rate_hz * sum(max(0.0, peace_s) for peace_s in peaces_s)
+            quiet_periods_s.append(options.time_s - ended_s - election_s)
+        calls = options.rate_hz * sum(
+            max(0.0, quiet_period_s) for quiet_period_s in quiet_periods_s
+        )
         assert calls >= FAULT_FREE_CALLS_MIN, f"seed {seed}"
     assert waiting > 10
 

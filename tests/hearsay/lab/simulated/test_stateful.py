@@ -17,35 +17,35 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
 from tests.nemesis.any_fault import faults
-from tests.system_under_test.gossip_raft.simulation.strategies import world_options
+from tests.system_under_test.gossip_raft.simulation.strategies import cluster_options
 
 STEPS_MAX: Final = 12
-CALM: Final = ClusterOptions(
+FAULT_FREE: Final = ClusterOptions(
     node={"election_timeout_min_ns": 300_000_000, "election_timeout_max_ns": 600_000_000}
 )
 
 
 class AnyCluster(ClusterMachine):
-    @initialize(world=world_options(), seed=st.integers(0, 2**16))
-    def begin(self, world: ClusterOptions, seed: int) -> None:
-        self._begin(world, seed)
+    @initialize(world=cluster_options(), seed=st.integers(0, 2**16))
+    def begin(self, cluster_options: ClusterOptions, seed: int) -> None:
+        self._begin(cluster_options, seed)
 
     @rule(fault=faults(NAMED), seed=st.integers(0, 2**16))
-    def suffer(self, fault: Fault, seed: int) -> None:
-        self._suffer(fault, seed)
+    def inject_fault(self, fault: Fault, seed: int) -> None:
+        self._inject(fault, seed)
 
 
-class CalmCluster(ClusterMachine):
+class FaultFreeCluster(ClusterMachine):
     """A cluster whose only fault is an isolated leader, so that Hypothesis finds a bug quickly."""
 
     @initialize()
     def begin(self) -> None:
-        self._begin(CALM, seed=0)
+        self._begin(FAULT_FREE, seed=0)
         self._cluster.scheduler.run_for(2_000 * MS)
 
     @rule()
-    def suffer(self) -> None:
-        self._suffer(Isolate(Leader()), seed=0)
+    def inject_fault(self) -> None:
+        self._inject(Isolate(Leader()), seed=0)
 
 
 @pytest.mark.hypothesis
@@ -56,7 +56,7 @@ def test_correct_nodes_bear_whatever_happens() -> None:
     )
 
 
-class MinorityCommits(CalmCluster):
+class MinorityCommits(FaultFreeCluster):
     nodes = CATALOGUE["minority-commit"]
 
 

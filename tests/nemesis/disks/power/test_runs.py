@@ -42,10 +42,10 @@ async def test_all_nodes_lose_what_they_had_not_synced_before_a_kill(tmp_path: P
         await system.nodes.kill(NodeId("n0"))
         await system.nodes.start(NodeId("n0"))
         assert await system.read(0) == tuple(ELEMENTS)
-        lost = await inject(OUTAGE, system.parts, random.Random(1))
+        lost = await inject(OUTAGE, system.controls, random.Random(1))
         message = (f"{node} lost 2 of 2 unsynced sectors of sets.log" for node in system.names)
         assert lost.detail == "; ".join(message)
-        await undo(lost, system.parts)
+        await undo(lost, system.controls)
         assert await system.read(0) == await system.read(1) == ()
 
 
@@ -63,7 +63,7 @@ async def test_what_setup_has_stored_is_durable_at_start(
     system = Watched(prepared, 1, tmp_path, random.Random(1), faults=[OUTAGE])
     async with system:
         assert await system.add(0, 2)
-        await undo(await inject(OUTAGE, system.parts, random.Random(1)), system.parts)
+        await undo(await inject(OUTAGE, system.controls, random.Random(1)), system.controls)
         assert await system.read(0) == (1,) * is_durable
 
 
@@ -89,7 +89,7 @@ def test_a_run_catches_a_store_that_does_not_sync(tmp_path: Path, *, syncs: bool
 def test_the_built_in_node_makes_a_record_whose_sync_failed_durable_at_its_start(
     tmp_path: Path,
 ) -> None:
-    life = f"""
+    program = f"""
 import asyncio, pathlib, sys
 sys.path.insert(0, {str(ROOT)!r})
 from {Opened.__module__} import Opened, appending
@@ -104,7 +104,7 @@ asyncio.run(main())
 """
     with machine_in(tmp_path) as machine:
         for order in (b"write", b""):
-            with machine.running(sys.executable, "-c", life) as process:
+            with machine.running(sys.executable, "-c", program) as process:
                 assert process.stdout is not None
                 process.stdout.readline()
                 machine.disk.impose(FailingSync())

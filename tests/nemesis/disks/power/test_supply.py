@@ -276,7 +276,7 @@ def test_the_cache_outlives_a_process_but_not_a_power_loss(machine: Machine) -> 
     assert machine.files() == survivors
 
 
-def test_what_others_write_between_two_lives_is_durable(machine: Machine) -> None:
+def test_what_others_write_between_two_incarnations_is_durable(machine: Machine) -> None:
     machine.run("new('a', b'x')")
     for name in "ab":
         (machine.directory / name).write_bytes(b"config")
@@ -329,7 +329,7 @@ _FAILS = "f = new('a', b'A' * 4096); assert libc().fsync(f) == -1"
 
 
 @pytest.mark.parametrize(
-    ("lives", "survivor"),
+    ("programs", "survivor"),
     [
         ([f"{_FAILS}; fsync(f); write(f, b'B' * 4096); fsync(f)"], _HOLE + _B),
         ([_FAILS, "assert read(f := new('a'), 1) == b'A'; fsync(f)"], _HOLE),
@@ -347,10 +347,10 @@ _FAILS = "f = new('a', b'A' * 4096); assert libc().fsync(f) == -1"
     ],
 )
 def test_the_pages_of_a_failed_sync_become_durable_only_if_they_are_written_again(
-    machine: Machine, lives: list[str], survivor: bytes
+    machine: Machine, programs: list[str], survivor: bytes
 ) -> None:
     machine.disk.impose(FailingSync())
-    for program in lives:
+    for program in programs:
         machine.run(program)
     machine.cut()
     assert machine.files()["a"] == survivor

@@ -96,12 +96,12 @@ def test_a_proper_answer_is_taken(
 
 
 def test_any_json_is_an_identifier() -> None:
-    def drawn(text: str) -> Outcome:
+    def sampled(text: str) -> Outcome:
         return Answered("unique-ids", {"id": json.loads(text)}).call(GenerateId("ids"))
 
     texts = ["1", "1.0", "true", '"1"', '"true"', "[1]", '"[1]"', "null", '""', "{}", str(2**70)]
-    assert len(set(map(drawn, texts))) == len(texts)
-    assert drawn('{"a": 1, "b": 2}') == drawn('{"b": 2, "a": 1}')
+    assert len(set(map(sampled, texts))) == len(texts)
+    assert sampled('{"a": 1, "b": 2}') == sampled('{"b": 2, "a": 1}')
 
 
 @pytest.mark.parametrize(("is_malformed", "kind"), [(True, Invalid), (False, Valid)])
@@ -178,7 +178,7 @@ def test_every_echo_must_be_answered() -> None:
     assert not found(options_of("echo"), f"{text} -> 2 [2, 3]")
 
 
-def test_nodes_are_not_asked_for_a_second_set() -> None:
+def test_nodes_are_not_requested_a_second_set() -> None:
     Maelstrom().for_run(options_of("g-set", option=["reads-percent=9"]))
     with pytest.raises(ValueError, match="leave out --option keys-active"):
         Maelstrom().for_run(options_of("g-set", option=["keys-active=2"]))

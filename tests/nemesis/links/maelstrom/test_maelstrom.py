@@ -26,7 +26,7 @@ pytestmark = pytest.mark.live
 
 PROCESS = ProcessId(0)
 CUT = Cut()
-PATIENCE_S = 20
+TIMEOUT_S = 20
 
 
 def program(name: str) -> str:
@@ -47,7 +47,7 @@ def cluster(
 async def wait_for(system: LiveSystem, *messages: list[int]) -> None:
     """Wait until the nodes, in their order, hold exactly these messages."""
     for node, known in enumerate(messages):
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while await call(system, node, Read("k0")) != Ok(tuple(known)):
                 pass
 
@@ -65,10 +65,10 @@ async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path
         assert await call(system, 1, Add("k0", 1)) == Ok()
         await wait_for(system, [1], [1], [1])
         links = isolate(system.names, system.names[:1])
-        await system.parts.links.impose(links, CUT)
+        await system.controls.links.impose(links, CUT)
         assert await call(system, 1, Add("k0", 2)) == Ok()
         await wait_for(system, [1], [1, 2], [1, 2])
-        await system.parts.links.lift(links, CUT)
+        await system.controls.links.lift(links, CUT)
         await wait_for(system, [1, 2], [1, 2], [1, 2])
 
 
@@ -90,16 +90,16 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("does", "said"),
+    ("does", "message"),
     [
         ("print('hello', flush=True); input()", "is not JSON .*: hello"),
         ("import sys; sys.exit('no quorum today')", "no quorum today"),
     ],
 )
-async def test_a_program_that_is_no_node_is_named(tmp_path: Path, does: str, said: str) -> None:
+async def test_a_program_that_is_no_node_is_named(tmp_path: Path, does: str, message: str) -> None:
     script = tmp_path / "node.py"
     script.write_text(does, encoding="utf-8")
-    with pytest.raises(ProcessFailed, match=said):
+    with pytest.raises(ProcessFailed, match=message):
         async with cluster(tmp_path / "nodes", "echo", f"{sys.executable} {script}", nodes=1):
             pass
 

@@ -45,7 +45,7 @@ def test_latency_has_its_mean_and_shape(
     distribution: LatencyDistribution, deviation: float
 ) -> None:
     network, rng = MaelstromNetwork(latency_ms=100, distribution=distribution), random.Random(1)
-    drawn = [network.sample_latency_s(rng) for _ in range(3000)]
-    assert min(drawn) >= 0
-    assert statistics.fmean(drawn) == pytest.approx(0.1, rel=0.1)
-    assert statistics.pstdev(drawn) == pytest.approx(deviation, rel=0.1)
+    sampled = [network.sample_latency_s(rng) for _ in range(3000)]
+    assert min(sampled) >= 0
+    assert statistics.fmean(sampled) == pytest.approx(0.1, rel=0.1)
+    assert statistics.pstdev(sampled) == pytest.approx(deviation, rel=0.1)

@@ -132,7 +132,7 @@ async def test_service_answers_the_src_and_names_a_missing_field(tmp_path: Path)
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "message"),
     [
         (b"hello", "not JSON .*: hello"),
         (b"", "not JSON .*: an empty line"),
@@ -147,10 +147,10 @@ async def test_service_answers_the_src_and_names_a_missing_field(tmp_path: Path)
         (b'{"src": "", "dest": "n1", "body": {}}', "src '' is none"),
     ],
 )
-async def test_undeliverable_line_is_named(tmp_path: Path, line: bytes, said: str) -> None:
+async def test_undeliverable_line_is_named(tmp_path: Path, line: bytes, message: str) -> None:
     with cluster_in(tmp_path) as cluster:
         cluster.router.parse(b'{"id": 4, "src": "c1", "dest": "seq-kv", "body":  {} }\r')
-        with pytest.raises(BadMessage, match=said):
+        with pytest.raises(BadMessage, match=message):
             cluster.router.parse(line)
 
 

@@ -34,10 +34,10 @@ class Callee:
     layer: ProxyLayer
     channel: grpc.aio.Channel
     bystander: grpc.aio.Channel
-    asked: list[tuple[str, bytes]] = field(default_factory=list)
+    requests: list[tuple[str, bytes]] = field(default_factory=list)
     _heard: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def ask(
+    async def request(
         self, request: bytes, method: str = "Ask", timeout_s: float = DEADLINE_S
     ) -> bytes:
         call: Any = self.channel.unary_unary(f"/test.Service/{method}")
@@ -60,13 +60,13 @@ class Callee:
     ) -> str:
         """Return the name of the status with which a call ends."""
         try:
-            await self.ask(request, method, timeout_s)
+            await self.request(request, method, timeout_s)
         except grpc.aio.AioRpcError as error:
             return error.code().name
         return "OK"
 
     def hear(self, method: str, request: bytes) -> None:
-        self.asked.append((method, request))
+        self.requests.append((method, request))
         self._heard.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
@@ -82,7 +82,7 @@ class Callee:
 
     async def has_heard(self, count: int) -> None:
         async with asyncio.timeout(DEADLINE_S):
-            while len(self.asked) < count:
+            while len(self.requests) < count:
                 self._heard.clear()
                 await self._heard.wait()
 

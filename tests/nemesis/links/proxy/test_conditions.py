@@ -65,7 +65,7 @@ async def test_refusing_breaks_what_the_source_opened_and_refuses_more(cluster: 
     await works(cluster, "a", "b")
 
 
-async def test_a_crowded_target_keeps_the_oldest_connections_and_refuses_more(
+async def test_a_target_at_its_connection_limit_keeps_the_oldest_connections_and_refuses_more(
     cluster: Cluster,
 ) -> None:
     kept, broken = await cluster.connect("a", "b"), await cluster.connect("a", "b")
@@ -200,15 +200,15 @@ async def test_a_flapping_link_is_cut_and_whole_by_turns(cluster: Cluster) -> No
     near, far = await cluster.connect("a", "b")
     await cluster.layer.impose([AB], flapping)
     await passes(near, far)
-    gate = cluster.layer._states[AB]
+    link_state = cluster.layer._states[AB]
     for _ in range(2):
-        await cluster.until(lambda: gate.cut)
+        await cluster.until(lambda: link_state.cut)
         swallowed = await cluster.dial("a", "b")
         swallowed.send(b"anybody?")
         await swallowed.is_reset()
-    await cluster.until(lambda: gate.cut)
+    await cluster.until(lambda: link_state.cut)
     assert "dropped" in (await cluster.layer.lift([AB], flapping)).description
-    assert not gate.cut
+    assert not link_state.cut
     await works(cluster, "a", "b")
     await cluster.settle()
     assert cluster.layer._active == []

@@ -59,5 +59,5 @@ def test_a_condition_took_effect_if_what_it_does_was_done(
     assert evidence_of(condition, [asdict(QUIET)]) == NO_TRAFFIC
 
 
-def test_a_condition_without_effect_does_not_tell_what_other_faults_did() -> None:
+def test_a_condition_without_effect_does_not_show_what_other_faults_did() -> None:
     assert evidence_of(SlowClose(NANOS), [{"bytes_dropped": 61}]) == NO_TRAFFIC

@@ -22,7 +22,7 @@ def relay(*lossy: Lossy) -> tuple[LineRelay, LinkState]:
 
 
 def test_messages_pass_as_soon_as_they_are_whole() -> None:
-    lines, gate = relay()
+    lines, link_state = relay()
     lines.receive(True, b"one\ntw", 0.0)
     assert lines.to_server == b"one\n"
     lines.receive(True, b"o\n", 0.0)
@@ -30,31 +30,31 @@ def test_messages_pass_as_soon_as_they_are_whole() -> None:
     assert lines.to_server == b"one\ntwo\n"
     assert lines.to_client == b"yes\n"
     assert lines.next_due_s() is None
-    assert gate.snapshot.requests_dropped == 0
+    assert link_state.snapshot.requests_dropped == 0
 
 
 def test_messages_are_lost_in_the_direction_of_loss_only() -> None:
-    lines, gate = relay(Lossy(loss=1.0))
+    lines, link_state = relay(Lossy(loss=1.0))
     lines.receive(True, b"one\ntwo\n", 0.0)
     lines.receive(False, b"yes\n", 0.0)
     assert not lines.to_server
     assert lines.to_client == b"yes\n"
-    assert gate.snapshot.requests_dropped == 2
+    assert link_state.snapshot.requests_dropped == 2
 
 
 def test_messages_are_repeated() -> None:
-    lines, gate = relay(Lossy(duplication=1.0))
+    lines, link_state = relay(Lossy(duplication=1.0))
     lines.receive(True, b"one\ntwo\n", 0.0)
     assert lines.to_server == b"one\none\ntwo\ntwo\n"
-    assert gate.snapshot.requests_repeated == 2
+    assert link_state.snapshot.requests_repeated == 2
 
 
 def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
-    lines, gate = relay(Lossy(straggling=1.0))
+    lines, link_state = relay(Lossy(straggling=1.0))
     lines.receive(True, b"late\n", 0.0)
     due = lines.next_due_s()
     assert due is not None
-    gate.lift(Lossy(straggling=1.0))
+    link_state.lift(Lossy(straggling=1.0))
     lines.receive(True, b"next\n", 0.0)
     lines.release_due(due / 2)
     assert lines.to_server == b"next\n"

@@ -115,9 +115,7 @@ async def test_a_connection_opened_during_a_cut_is_accepted_and_swallowed(
 
 @pytest.mark.parametrize("how", ["close", "half-close", "break"])
 @pytest.mark.parametrize("near_ends", [True, False])
-async def test_news_of_an_end_does_not_cross_a_cut(
-    cluster: Cluster, how: str, near_ends: bool
-) -> None:
+async def test_a_close_does_not_cross_a_cut(cluster: Cluster, how: str, near_ends: bool) -> None:
     near, far = await cluster.connect("a", "b")
     ender, other = (near, far) if near_ends else (far, near)
     await cluster.layer.impose([AB] if near_ends else [BA], CUT)

@@ -39,16 +39,16 @@ class Bench:
     def __init__(self, seed: int = 1) -> None:
         rng = random.Random(seed)
         links = [Link(a, b) for a in ADDRESSES for b in ADDRESSES if a != b]
-        self.gates = {link: LinkState(link, rng) for link in links}
-        self.gate = self.gates[Link("a", "b")]
-        self.fabric = Fabric(ADDRESSES, self.gates)
+        self.link_states = {link: LinkState(link, rng) for link in links}
+        self.link_state = self.link_states[Link("a", "b")]
+        self.fabric = Fabric(ADDRESSES, self.link_states)
 
     def begin(self, condition: Condition, link: str = "ab") -> Sent:
-        self.fabric.begin([self.gates[Link(*link)]], condition)
+        self.fabric.begin([self.link_states[Link(*link)]], condition)
         return self.sent()
 
     def end(self, condition: Condition, link: str = "ab") -> Sent:
-        self.fabric.end([self.gates[Link(*link)]], condition, 0.0)
+        self.fabric.end([self.link_states[Link(*link)]], condition, 0.0)
         return self.sent()
 
     def send(self, source: str, *frames: bytes) -> Sent:
@@ -56,7 +56,7 @@ class Bench:
             self.fabric.on_frame(source, each, 0.0)
         return self.sent()
 
-    def ask(self, port: int, flags: int = ACK, data: bytes = b"") -> Sent:
+    def request(self, port: int, flags: int = ACK, data: bytes = b"") -> Sent:
         return self.send("a", segment("a", "b", (port, PORT), flags, data, numbers=(11, 21)))
 
     def reply(self, port: int, flags: int = ACK) -> Sent:
@@ -64,7 +64,7 @@ class Bench:
 
     def connect(self, *ports: int) -> None:
         for port in ports:
-            sent = self.ask(port, SYN) + self.reply(port, SYN | ACK) + self.ask(port)
+            sent = self.request(port, SYN) + self.reply(port, SYN | ACK) + self.request(port)
             assert flags(sent) == [("b", SYN), ("a", SYN | ACK), ("b", ACK)]
 
     def wait(self) -> list[tuple[float, Packet]]:
@@ -76,7 +76,9 @@ class Bench:
         return timed
 
     def evidence(self, condition: Condition) -> Evidence:
-        return evidence_of(condition, [asdict(gate.counts) for gate in self.gates.values()])
+        return evidence_of(
+            condition, [asdict(link_state.counts) for link_state in self.link_states.values()]
+        )
 
     def sent(self) -> Sent:
         sent = [(end, packet) for end, each in self.fabric.outbox if (packet := parse(each))]
@@ -144,7 +146,11 @@ def test_the_last_lost_segments_arrive_when_the_last_cut_ends(bench: Bench) -> N
     for _ in range(2):
         bench.begin(Cut())
     assert (
-        bench.ask(1, data=b"x") + bench.ask(1, data=b"x") + bench.ask(1) + bench.ask(2, SYN) == []
+        bench.request(1, data=b"x")
+        + bench.request(1, data=b"x")
+        + bench.request(1)
+        + bench.request(2, SYN)
+        == []
     )
     assert bench.end(Cut()) == []
     sent = [(packet.ports, packet.payload_bytes) for _, packet in bench.end(Cut())]
@@ -171,9 +177,9 @@ def test_delayed_packets_arrive_when_the_condition_ends(bench: Bench) -> None:
 
 def test_a_throttled_link_passes_a_large_frame_in_pieces_and_drops_the_excess(bench: Bench) -> None:
     bench.begin(Throttled(14_400))
-    assert bench.ask(1, data=bytes(60_000)) == []
+    assert bench.request(1, data=bytes(60_000)) == []
     assert [due for due, _ in bench.wait()] == pytest.approx([n / 10 for n in range(1, 11)])
-    assert bench.gate.counts.packets_dropped == 33
+    assert bench.link_state.counts.packets_dropped == 33
     assert bench.evidence(Throttled(14_400)).effect
 
 
@@ -183,7 +189,7 @@ def test_what_a_link_holds_is_bounded(bench: Bench) -> None:
     assert 0 <= sum(packet.size_bytes for _, packet in bench.wait()) - wire.HELD_MAX_BYTES < 60_100
     bench.begin(Cut())
     for port in range(2 * wire.LOST_SEGMENTS_MAX):
-        bench.ask(port)
+        bench.request(port)
     bench.end(Slow(Nanos(SECOND)))
     assert len(bench.end(Cut())) == wire.LOST_SEGMENTS_MAX
 
@@ -207,10 +213,13 @@ def test_refusing_breaks_and_refuses_only_the_connections_of_the_source(bench: B
     bench.connect(1)
     resets = [(end, packet.flags, packet.sequence) for end, packet in bench.begin(Refusing())]
     assert resets == [("a", RST, 21), ("b", RST, 11)]
-    assert flags(bench.ask(2, SYN)) == [("a", RST | ACK)]
-    assert flags(bench.reply(3, SYN) + bench.ask(3, SYN | ACK)) == [("a", SYN), ("b", SYN | ACK)]
-    words = bench.evidence(Refusing()).description
-    assert words == "refused 1 connection on 1 link, broke 1 connection on 1 link"
+    assert flags(bench.request(2, SYN)) == [("a", RST | ACK)]
+    assert flags(bench.reply(3, SYN) + bench.request(3, SYN | ACK)) == [
+        ("a", SYN),
+        ("b", SYN | ACK),
+    ]
+    text = bench.evidence(Refusing()).description
+    assert text == "refused 1 connection on 1 link, broke 1 connection on 1 link"
 
 
 def test_refusing_answers_a_datagram_once_and_a_broadcast_never(bench: Bench) -> None:
@@ -229,11 +238,13 @@ def test_a_cut_hides_a_refusal_until_it_ends(bench: Bench, link: str) -> None:
     assert sorted(flags(bench.end(Cut(), link))) == [("a", RST), ("b", RST)]
 
 
-def test_a_crowded_link_breaks_the_newest_and_admits_one_for_each_that_ends(bench: Bench) -> None:
+def test_a_link_at_its_connection_limit_breaks_the_newest_and_admits_one_for_each_that_ends(
+    bench: Bench,
+) -> None:
     bench.connect(1, 2, 3)
     assert [packet.ports for _, packet in bench.begin(ConnectionLimit(2))] == [(PORT, 3), (3, PORT)]
-    bench.ask(1, FIN | ACK)
-    assert flags(bench.ask(4, SYN)) == [("a", RST | ACK)]
+    bench.request(1, FIN | ACK)
+    assert flags(bench.request(4, SYN)) == [("a", RST | ACK)]
     bench.reply(1, FIN | ACK)
     bench.reply(2, RST)
     bench.connect(4, 5)
@@ -242,17 +253,17 @@ def test_a_crowded_link_breaks_the_newest_and_admits_one_for_each_that_ends(benc
 
 def test_a_connection_that_ignored_its_reset_gets_another(bench: Bench) -> None:
     bench.connect(1)
-    assert bench.fabric.reset([bench.gates[Link("b", "a")], bench.gate]) == 1
+    assert bench.fabric.reset([bench.link_states[Link("b", "a")], bench.link_state]) == 1
     assert flags(bench.sent()) == [("a", RST), ("b", RST)]
-    assert flags(bench.ask(1, data=b"x") + bench.reply(1)) == [("a", RST), ("b", RST)]
-    assert bench.ask(1, RST) == []
+    assert flags(bench.request(1, data=b"x") + bench.reply(1)) == [("a", RST), ("b", RST)]
+    assert bench.request(1, RST) == []
     bench.connect(1)
 
 
 def test_the_source_learns_of_a_half_open_connection_only_afterwards(bench: Bench) -> None:
     bench.connect(1)
     assert flags(bench.begin(HalfOpen())) == [("b", RST)]
-    assert bench.begin(HalfOpen(), "ba") + bench.ask(1, data=b"x") == []
+    assert bench.begin(HalfOpen(), "ba") + bench.request(1, data=b"x") == []
     bench.connect(2)
     assert set(flags(bench.end(HalfOpen()))) == {("a", RST)}
     assert "closed one side of 1 connection on 1 link" in bench.evidence(HalfOpen()).description
@@ -263,10 +274,12 @@ def test_slow_close_delays_only_the_end(bench: Bench, ending: int) -> None:
     bench.connect(1)
     bench.begin(SlowClose(Nanos(SECOND)))
     data = b"bye" * (ending != RST)
-    assert [packet.payload_bytes for _, packet in bench.ask(1, ending, data)] == [3] * bool(data)
+    assert [packet.payload_bytes for _, packet in bench.request(1, ending, data)] == [3] * bool(
+        data
+    )
     assert [(due, packet.flags) for due, packet in bench.wait()] == [(1.0, ending)]
-    bench.ask(1, ending)
-    assert bench.gate.counts.closes_delayed == 1
+    bench.request(1, ending)
+    assert bench.link_state.counts.closes_delayed == 1
 
 
 @pytest.mark.parametrize(
@@ -289,7 +302,7 @@ def test_another_condition_that_comes_and_goes_shortens_no_delay(
 def test_a_cut_of_the_way_back_does_not_open_a_refusing_link() -> None:
     bench = Bench()
     bench.connect(1)
-    assert not bench.begin(Cut(), "ba") + bench.begin(Refusing()) + bench.ask(1, data=b"x")
+    assert not bench.begin(Cut(), "ba") + bench.begin(Refusing()) + bench.request(1, data=b"x")
 
 
 def test_a_connection_that_became_half_open_during_a_cut_stays_so() -> None:
@@ -297,4 +310,4 @@ def test_a_connection_that_became_half_open_during_a_cut_stays_so() -> None:
     bench.connect(1)
     assert not bench.begin(Cut()) + bench.begin(HalfOpen())
     assert flags(bench.end(Cut())) == [("b", RST)]
-    assert not bench.ask(1, data=b"x")
+    assert not bench.request(1, data=b"x")

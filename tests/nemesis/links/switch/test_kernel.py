@@ -160,7 +160,7 @@ async def fragmented_broadcasts_and_multicasts_obey_a_cut(lan: Lan) -> None:
 
 
 @pytest.mark.parametrize(
-    "story",
+    "steps",
     [
         large_frames_and_their_pieces_arrive,
         split_messages_arrive_in_pieces_but_whole,
@@ -172,12 +172,12 @@ async def fragmented_broadcasts_and_multicasts_obey_a_cut(lan: Lan) -> None:
         fragmented_broadcasts_and_multicasts_obey_a_cut,
     ],
 )
-def test_on_real_hosts(story: Callable[[Lan], Awaitable[None]]) -> None:
-    async def tell() -> None:
+def test_on_real_hosts(steps: Callable[[Lan], Awaitable[None]]) -> None:
+    async def notify() -> None:
         with ExitStack() as opened:
             async with asyncio.timeout(30):
-                await story(Lan(opened))
+                await steps(Lan(opened))
 
     if (reason := hosts_unsupported_reason()) is not None:
         pytest.skip(reason)
-    call_in_namespaces(lambda _: run_in_host_loop(tell()))
+    call_in_namespaces(lambda _: run_in_host_loop(notify()))

@@ -73,7 +73,7 @@ class Undelivered(Enum):
     SILENT = "silent"
 
 
-News = ClientReply | Undelivered
+TransportEvent = ClientReply | Undelivered
 
 
 class Scripted:
@@ -95,10 +95,10 @@ class Scripted:
         message = Message(sent.target, sent.source, sent.request, Term(1), (), body)
         self.obey(self.session.receive(message, self.now))
 
-    def tell(self, news: News) -> None:
+    def notify(self, update: TransportEvent) -> None:
         """Give the ``ClientSession`` a reply to the request it sent last, or a delivery failure."""
         last = self.sent[-1]
-        match news:
+        match update:
             case Undelivered.NEVER_LEFT:
                 self.obey(self.session.on_not_sent(last.request, self.now))
             case Undelivered.BROKE:
@@ -106,7 +106,7 @@ class Scripted:
             case Undelivered.SILENT:
                 self.wake()
             case _:
-                self.reply(last, news)
+                self.reply(last, update)
 
     def wake(self) -> None:
         """Let time pass until the session wants to be woken, and wake it."""
@@ -139,7 +139,7 @@ NOT_LEADER = NotLeader(None)
 UNAVAILABLE = Unavailable("shutting down")
 LOST = Lost("stepped down")
 
-ENDINGS: list[tuple[Request, tuple[News, ...], type[CallOutcome]]] = [
+ENDINGS: list[tuple[Request, tuple[TransportEvent, ...], type[CallOutcome]]] = [
     # Every transmission was refused, so the write is refused.
     (WRITE, (NOT_LEADER,), CallRefused),
     (WRITE, (UNAVAILABLE,), CallRefused),
@@ -171,20 +171,20 @@ ENDINGS: list[tuple[Request, tuple[News, ...], type[CallOutcome]]] = [
 ]
 
 
-@pytest.mark.parametrize(("request_", "fates", "ending"), ENDINGS)
-def test_each_row_of_fates_has_its_ending(
-    request_: Request, fates: tuple[News, ...], ending: type[CallOutcome]
+@pytest.mark.parametrize(("request_", "outcomes", "ending"), ENDINGS)
+def test_each_row_of_outcomes_has_its_ending(
+    request_: Request, outcomes: tuple[TransportEvent, ...], ending: type[CallOutcome]
 ) -> None:
     client = Scripted()
     client.begin(request_)
-    for fate in fates:
-        client.tell(fate)
+    for outcome in outcomes:
+        client.notify(outcome)
     if ending is CallRefused:  # The session refuses a call only when no request is in flight.
         while client.session.busy:
             if client.pausing:
                 client.wake()
             else:
-                client.tell(Undelivered.NEVER_LEFT)
+                client.notify(Undelivered.NEVER_LEFT)
     elif client.ending is None:
         client.expire()
     assert isinstance(client.ending, ending)
@@ -206,7 +206,7 @@ def test_a_lost_write_cannot_be_refused_by_a_repeated_reply() -> None:
     assert isinstance(client.ending, CallTimedOut)
 
 
-def test_a_late_refusal_settles_the_fate_of_an_earlier_transmission() -> None:
+def test_a_late_refusal_settles_the_outcome_of_an_earlier_transmission() -> None:
     client = Scripted()
     client.begin(WRITE)
     client.wake()
@@ -231,8 +231,8 @@ def test_a_late_answer_to_an_earlier_transmission_ends_the_operation() -> None:
 def test_all_transmissions_share_the_sequence_and_none_the_request() -> None:
     client = Scripted()
     client.begin(WRITE)
-    for fate in (NotLeader(NodeId("n2")), Undelivered.BROKE, Undelivered.SILENT):
-        client.tell(fate)
+    for outcome in (NotLeader(NodeId("n2")), Undelivered.BROKE, Undelivered.SILENT):
+        client.notify(outcome)
     bodies = [message.body for message in client.sent]
     assert len(bodies) == 4
     assert {body.session.sequence for body in bodies if isinstance(body, PutEntries)} == {1}
@@ -261,12 +261,12 @@ def test_a_refusal_at_the_deadline_comes_too_late_as_well() -> None:
     assert isinstance(client.ending, CallTimedOut)
 
 
-@pytest.mark.parametrize("news", [Undelivered.NEVER_LEFT, Undelivered.BROKE])
-def test_news_of_the_transport_at_the_deadline_ends_the_operation(news: Undelivered) -> None:
+@pytest.mark.parametrize("update", [Undelivered.NEVER_LEFT, Undelivered.BROKE])
+def test_a_transport_event_at_the_deadline_ends_the_operation(update: Undelivered) -> None:
     client = Scripted()
     client.begin(WRITE)
     client.now = Nanos(500)
-    client.tell(news)
+    client.notify(update)
     assert isinstance(client.ending, CallTimedOut)
 
 
@@ -289,7 +289,7 @@ def test_a_node_that_there_is_no_time_to_ask_is_not_blamed() -> None:
     client.session = ClientSession(ClientId("c1"), NODES, NodeId("n1"), timeouts)
     client.begin(WRITE)
     client.now = Nanos(481)
-    client.tell(NotLeader(NodeId("n0")))
+    client.notify(NotLeader(NodeId("n0")))
     client.wake()
     assert [message.target for message in client.sent] == ["n1"]
     assert client.session.last_target == "n1"
@@ -299,7 +299,7 @@ def test_a_node_that_there_is_no_time_to_ask_is_not_blamed() -> None:
 def test_a_hint_is_followed_at_once() -> None:
     client = Scripted(contact="n1")
     client.begin(WRITE)
-    client.tell(NotLeader(NodeId("n0")))
+    client.notify(NotLeader(NodeId("n0")))
     assert client.targets() == ["n1", "n0"]
     assert client.now == 0
 
@@ -307,7 +307,7 @@ def test_a_hint_is_followed_at_once() -> None:
 def test_an_unknown_hint_is_not_followed() -> None:
     client = Scripted()
     client.begin(WRITE)
-    client.tell(NotLeader(NodeId("elsewhere")))
+    client.notify(NotLeader(NodeId("elsewhere")))
     client.wake()
     assert client.targets() == ["n0", "n1"]
     assert client.now == 10
@@ -318,7 +318,7 @@ def test_two_nodes_that_point_at_each_other_are_not_asked_in_a_loop() -> None:
     client.begin(WRITE)
     while client.now == 0:
         requested = client.sent[-1].target
-        client.tell(NotLeader(NodeId("n1" if requested == "n0" else "n0")))
+        client.notify(NotLeader(NodeId("n1" if requested == "n0" else "n0")))
         if client.wake_at < 100:
             break
     assert len(client.sent) == 1 + len(NODES)
@@ -329,7 +329,7 @@ def test_pauses_double_up_to_their_limit() -> None:
     client.begin(WRITE)
     pauses = []
     for _ in range(5):
-        client.tell(NOT_LEADER)
+        client.notify(NOT_LEADER)
         pauses.append(client.wake_at - client.now)
         client.wake()
     assert pauses == [10, 20, 40, 40, 40]
@@ -338,19 +338,19 @@ def test_pauses_double_up_to_their_limit() -> None:
 def test_every_operation_begins_at_the_contact() -> None:
     client = Scripted()
     client.begin(WRITE)
-    client.tell(NotLeader(NodeId("n2")))
-    client.tell(RESULTS)
+    client.notify(NotLeader(NodeId("n2")))
+    client.notify(RESULTS)
     client.begin(READ)
     assert client.targets() == ["n0", "n2", "n0"]
 
 
 @pytest.mark.parametrize("request_", [WRITE, READ])
-def test_without_retries_nothing_of_unknown_fate_is_transmitted_again(request_: Request) -> None:
+def test_without_retries_nothing_of_unknown_outcome_is_transmitted_again(request_: Request) -> None:
     broken, lost, silent = (Scripted(policy=ClientPolicy(retries=Retries.NONE)) for _ in range(3))
     for client in (broken, lost, silent):
         client.begin(request_)
-    broken.tell(Undelivered.BROKE)
-    lost.tell(LOST)
+    broken.notify(Undelivered.BROKE)
+    lost.notify(LOST)
     silent.wake()
     assert silent.now == TIMEOUTS.operation
     for client in (broken, lost, silent):
@@ -362,9 +362,9 @@ def test_without_retries_nothing_of_unknown_fate_is_transmitted_again(request_: 
 def test_without_retries_what_was_refused_is_asked_elsewhere() -> None:
     client = Scripted(policy=ClientPolicy(retries=Retries.NONE))
     client.begin(WRITE)
-    client.tell(NotLeader(NodeId("n2")))
-    client.tell(Undelivered.NEVER_LEFT)
-    client.tell(RESULTS)
+    client.notify(NotLeader(NodeId("n2")))
+    client.notify(Undelivered.NEVER_LEFT)
+    client.notify(RESULTS)
     assert client.targets() == ["n0", "n2", "n0"]
     assert client.ending == CallAnswered(RESULTS)
 
@@ -373,7 +373,7 @@ def test_without_retries_an_answer_counts_until_the_deadline() -> None:
     client = Scripted(policy=ClientPolicy(retries=Retries.NONE))
     client.begin(WRITE)
     client.now = Nanos(499)
-    client.tell(RESULTS)
+    client.notify(RESULTS)
     assert client.ending == CallAnswered(RESULTS)
 
 
@@ -381,7 +381,7 @@ def test_a_client_that_roams_begins_at_the_next_node_each_time() -> None:
     client = Scripted(contact="n1", policy=ClientPolicy(round_robin=True))
     for _ in range(4):
         client.begin(WRITE)
-        client.tell(RESULTS)
+        client.notify(RESULTS)
     assert client.targets() == ["n1", "n2", "n0", "n1"]
 
 
@@ -389,9 +389,9 @@ def test_a_log_is_read_from_whoever_is_asked() -> None:
     client = Scripted()
     client.begin(ReadLog(LogIndex(1), 10))
     page = LogEntries((), LogIndex(3))
-    client.tell(VALUES)
+    client.notify(VALUES)
     assert client.ending is None, "that is no answer to the question"
-    client.tell(page)
+    client.notify(page)
     assert client.ending == CallAnswered(page)
     assert client.targets() == ["n0"]
 
@@ -400,7 +400,7 @@ def test_an_early_wake_keeps_the_alarm_and_a_late_one_is_harmless() -> None:
     client = Scripted()
     client.begin(WRITE)
     assert client.session.wake(Nanos(1)) == (WakeAt(Nanos(100)),)
-    client.tell(RESULTS)
+    client.notify(RESULTS)
     assert client.session.wake(Nanos(1000)) == ()
 
 
@@ -551,7 +551,7 @@ TestAnyTransport = AnyTransport.TestCase
 def test_a_refusal_for_good_ends_the_operation_at_once() -> None:
     client = Scripted()
     client.begin(WRITE)
-    client.tell(Unavailable("too large", permanent=True))
+    client.notify(Unavailable("too large", permanent=True))
     assert client.ending == CallRefused("n0: too large")
     assert not client.session.dead
 
@@ -560,7 +560,7 @@ def test_a_refusal_for_good_does_not_settle_an_earlier_transmission() -> None:
     client = Scripted()
     client.begin(WRITE)
     client.wake()
-    client.tell(Unavailable("too large", permanent=True))
+    client.notify(Unavailable("too large", permanent=True))
     assert client.ending is None
     client.expire()
     assert isinstance(client.ending, CallTimedOut)

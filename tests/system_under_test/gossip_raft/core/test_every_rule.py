@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
-from tests.directed.checking import JudgedWorld
+from tests.directed.checking import CheckedEnv
 from tests.directed.transcript import parse
 from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
@@ -54,7 +54,7 @@ def the_older(_rules: Rules, old: GossipRecord, _new: GossipRecord) -> GossipRec
     return old
 
 
-def twice_the_promise(_rules: Rules, guarantee: int, _drift: int) -> int:
+def double_lease(_rules: Rules, guarantee: int, _drift: int) -> int:
     return 2 * guarantee
 
 
@@ -171,7 +171,7 @@ WRONG: dict[str, tuple[Rule, ...]] = {
     "merge_records": (the_older,),
     "choose_sync_source": (nothing_there,),
     "commit_point_from_positions": (the_highest,),
-    "lease_duration": (twice_the_promise,),
+    "lease_duration": (double_lease,),
     "compaction_point": (at_the_end,),
     "answers_in_snapshot": (no_answers,),
 }
@@ -210,11 +210,11 @@ def counted(rule: Rule) -> Rule:
     """Make ``rule`` fail after ``CALLS_MAX`` calls: a broken rule may cause an endless loop."""
     calls = itertools.count()
 
-    def ask(*arguments: object, **named: object) -> Any:
+    def request(*arguments: object, **named: object) -> Any:
         assert next(calls) < CALLS_MAX
         return rule(*arguments, **named)
 
-    return ask
+    return request
 
 
 @cache
@@ -231,29 +231,29 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
     def compared(name: str, rule: Rule) -> Rule:
         broken = [(name, way) for other, way in broken_rules() if other == name]
 
-        def ask(*arguments: object, **named: object) -> Any:
+        def request(*arguments: object, **named: object) -> Any:
             answer = rule(*arguments, **named)
             differ.update(it for it in broken if it[1](*arguments, **named) != answer)
             return answer
 
-        return ask
+        return request
 
     rules = {name: compared(name, rule) for name, rule in inspect.getmembers(Rules, isfunction)}
     for path in sorted((*GOLDEN, *ZOO), key=lambda path: path.stat().st_size):
         differ.clear()
-        assert not tells(type("Compared", (Rules,), rules), [path]), path
+        assert not is_detected(type("Compared", (Rules,), rules), [path]), path
         for it in differ:
             found[it].append(path)
     return found
 
 
-def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
+def is_detected(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
     """Return whether any transcript, replayed with ``rules``, differs from its recorded output."""
     for path in transcripts:
-        world = JudgedWorld(rules)
+        env = CheckedEnv(rules)
         for stanza in parse(path.read_text()):
             try:
-                output = world.handle(stanza).rstrip("\n") or "ok"
+                output = env.handle(stanza).rstrip("\n") or "ok"
             # A broken rule may raise any error, which counts as a different output.
             except Exception:  # noqa: BLE001
                 return True
@@ -272,6 +272,6 @@ def test_the_correct_rules_change_nothing_and_the_broken_ones_answer_otherwise()
     ids=lambda of: of if isinstance(of, str) else of.__name__,
 )
 def test_a_broken_rule_shows_in_a_transcript(name: str, way: Rule) -> None:
-    assert tells(type("Broken", (Rules,), {name: counted(way)}), differing()[name, way]), (
+    assert is_detected(type("Broken", (Rules,), {name: counted(way)}), differing()[name, way]), (
         f"{name} = {way.__name__} goes unseen"
     )

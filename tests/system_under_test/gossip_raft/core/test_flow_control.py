@@ -84,14 +84,14 @@ class Leader:
         self.node.tick(self.now)
         return self.drain()
 
-    def ask(self, body: Body, source: str = "c") -> list[Body]:
+    def request(self, body: Body, source: str = "c") -> list[Body]:
         self.requests += 1
         message = Message(source, "n0", RequestId(self.requests), Term(0), (), body)
         self.node.step(message, self.now)
         return [body for _, body in self.drain()]
 
     def put(self, client: str, *commands: Command, expires_in: Nanos | None = None) -> list[Body]:
-        return self.ask(PutEntries(Session(ClientId(client), 1), commands, None, expires_in))
+        return self.request(PutEntries(Session(ClientId(client), 1), commands, None, expires_in))
 
     def _campaign(self) -> None:
         self.node.tick(Nanos(3_000 * MS))
@@ -146,7 +146,7 @@ def test_a_leader_takes_in_so_many_operations_and_no_more() -> None:
 def test_a_leader_lets_so_many_reads_wait_and_no_more() -> None:
     leader = Leader()
     read = ReadKeys(("x",), Consistency.LINEARIZABLE)
-    assert [leader.ask(read) for _ in range(3)] == [
+    assert [leader.request(read) for _ in range(3)] == [
         [],
         [],
         [Unavailable("overloaded: 2 reads are waiting")],
@@ -211,7 +211,7 @@ def test_a_deadline_that_passes_after_the_append_leaves_the_outcome_unknown() ->
 
 def test_a_read_that_waits_past_its_deadline_is_refused() -> None:
     leader = Leader()
-    assert leader.ask(ReadKeys(("x",), Consistency.LINEARIZABLE, SOON)) == []
+    assert leader.request(ReadKeys(("x",), Consistency.LINEARIZABLE, SOON)) == []
     message = leader.tick(100)
     assert message == [("c", Unavailable("the deadline passed before the read was confirmed"))]
 
@@ -219,12 +219,12 @@ def test_a_read_that_waits_past_its_deadline_is_refused() -> None:
 def test_a_forwarded_request_that_is_refused_is_acknowledged_as_refused() -> None:
     leader = Leader()
     put = PutEntries(Session(ClientId("web"), 1), (LARGE,), "gateway")
-    assert leader.ask(put, "n1") == [
+    assert leader.request(put, "n1") == [
         AckEntries(put.session, Unavailable(_TOO_LARGE, permanent=True))
     ]
-    assert leader.ask(put, "web") == [Unavailable(_TOO_LARGE, permanent=True)]
+    assert leader.request(put, "web") == [Unavailable(_TOO_LARGE, permanent=True)]
     small = structs.replace(put, commands=(SMALL,))
-    assert leader.ask(small, "web") == [Forwarded(NodeId("n0"))]
+    assert leader.request(small, "web") == [Forwarded(NodeId("n0"))]
 
 
 _TOO_LARGE = "the request has 117 bytes; the limit is 100"
@@ -265,7 +265,7 @@ def test_an_overloaded_cluster_answers_at_once_and_recovers() -> None:
     leader = cluster.leading()
     for number in range(500):
         put = PutEntries(Session(ClientId(f"c{number}"), 1), (SMALL,))
-        cluster.ask(leader, put, client=f"c{number}")
+        cluster.request(leader, put, client=f"c{number}")
     cluster.run(20)
     refused = sum(isinstance(answer, Unavailable) for answer in cluster.answers)
     assert refused > 400

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.directed.transcript import replay
-from tests.directed.world import DirectedWorld
+from tests.directed.world import InteractionEnv
 from tests.golden_files import GoldenFiles
 
 GOLDEN = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))
@@ -15,7 +15,7 @@ GOLDEN = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))
 
 @pytest.mark.parametrize("path", GOLDEN, ids=lambda path: path.stem)
 def test_transcript(path: Path, golden: GoldenFiles) -> None:
-    golden.check(path, replay(path.read_text(), DirectedWorld().handle))
+    golden.check(path, replay(path.read_text(), InteractionEnv().handle))
 
 
 def test_there_are_enough_transcripts() -> None:

@@ -105,7 +105,7 @@ def test_every_envelope_states_what_is_durable_when_it_leaves() -> None:
     assert len(own) == 1
 
 
-def test_a_position_is_told_once() -> None:
+def test_a_position_is_reported_once() -> None:
     node = booted(DurableState(HardState(term=Term(1)), (entry(1, 1),)))
     sent_claims = []
     for _ in range(2):
@@ -118,7 +118,7 @@ def test_a_position_is_told_once() -> None:
     ]
 
 
-def test_clients_teach_no_terms_and_strangers_enter_no_map() -> None:
+def test_clients_teach_no_terms_and_non_members_enter_no_map() -> None:
     node = booted()
     node.step(message("client", GetStatus(), record("n1", term=9), term=9), NOW)
     node.step(message("n1", Heartbeat(), record("n9")), NOW)
@@ -128,28 +128,28 @@ def test_clients_teach_no_terms_and_strangers_enter_no_map() -> None:
     assert {r.node for r in statuses[-1].records} <= set(MEMBERS)
 
 
-def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
+def test_a_non_member_is_heard_but_deposes_no_live_leader() -> None:
     # A stranger whose log is longer than ours may be a member that we do not know of yet. Any
     # other stranger has been removed from the cluster (PROTOCOL rule 13, D12).
     node = booted()
-    ask = RequestVote(Term(2), ORIGIN, pre_vote=False)
+    request = RequestVote(Term(2), ORIGIN, pre_vote=False)
     leader = structs.replace(record("n1", term=1), leader=NodeId("n1"))
     node.step(message("n1", Heartbeat(), leader, term=1), NOW)
     drain(node)
-    node.step(message("n9", ask, term=2), NOW)
+    node.step(message("n9", request, term=2), NOW)
     assert drain(node) == []
     assert node.status.term == 1
     timeout = node.config.election_timeout_min_ns
-    node.step(message("n9", ask, term=2), timeout)
+    node.step(message("n9", request, term=2), timeout)
     assert not any(ready.messages or ready.persist for ready in drain(node))
     assert node.status.term == 1
     longer = record("n9", term=2, last=Position(Term(1), LogIndex(1)))
-    node.step(message("n9", structs.replace(ask, last=longer.last), longer, term=2), timeout)
+    node.step(message("n9", structs.replace(request, last=longer.last), longer, term=2), timeout)
     votes = [m.body for ready in drain(node) for m in ready.messages if isinstance(m.body, Vote)]
     assert votes == [Vote(Term(2), granted=True, pre_vote=False)]
 
 
-def test_only_so_many_strangers_are_remembered_and_the_silent_make_room() -> None:
+def test_only_so_many_non_members_are_remembered_and_the_silent_make_room() -> None:
     node = booted()
     for number in range(3 * NON_MEMBERS_MAX):
         name = f"s{number}"
@@ -211,7 +211,7 @@ def test_after_a_restart_committed_entries_are_applied_again_from_the_first() ->
     assert node.status.applied == 1
 
 
-def test_a_request_has_no_number_of_a_former_life() -> None:
+def test_a_request_has_no_number_of_a_former_incarnation() -> None:
     hard = HardState(incarnation=Incarnation(1))
     numbers = []
     for durable in (DurableState(), DurableState(hard)):

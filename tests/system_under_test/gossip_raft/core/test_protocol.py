@@ -68,7 +68,7 @@ RELAY = record(N1, counter=2, term=1)
 NO_OP = Entry(Term(1), LogIndex(1), None, ())
 
 
-def said(
+def sent_by(
     source: NodeId, body: Body, *records: GossipRecord, term: int = 0, request: int = 1
 ) -> Message:
     """Make a message from ``source`` to n0 that carries ``body`` and the gossip ``records``.
@@ -103,7 +103,7 @@ class Driven:
             (requested,) = [m for r in self.obey() for m in r.messages if is_to(m, N1, RequestVote)]
             assert isinstance(requested.body, RequestVote)
             vote = Vote(term=requested.body.term, granted=True, pre_vote=requested.body.pre_vote)
-            self.hear(said(N1, vote, term=self.node.status.term, request=requested.request))
+            self.hear(sent_by(N1, vote, term=self.node.status.term, request=requested.request))
         self.obey()
         assert self.node.status.role == "leader"
 
@@ -150,15 +150,15 @@ def test_rule_3_a_higher_term_in_any_message_of_a_peer_ends_leadership_and_candi
     if role == "leader":
         driven.lead()
     else:
-        driven.hear(said(N1, Heartbeat(), structs.replace(record(N1), leader=N1)))
-        driven.hear(said(N1, TimeoutNow(Term(0))))
+        driven.hear(sent_by(N1, Heartbeat(), structs.replace(record(N1), leader=N1)))
+        driven.hear(sent_by(N1, TimeoutNow(Term(0))))
         driven.obey()
     assert driven.node.status.role == role
     if where == "envelope":
-        message = said(N1, body, term=9)
+        message = sent_by(N1, body, term=9)
     else:
         owner = N1 if where == "record" else N2
-        message = said(N1, body, record(owner, counter=9, term=9), term=1)
+        message = sent_by(N1, body, record(owner, counter=9, term=9), term=1)
     driven.hear(message)
     persists = [ready.persist for ready in driven.obey() if ready.persist is not None]
     assert driven.node.status.role != role
@@ -176,7 +176,7 @@ def test_rule_1_a_leader_counts_its_own_entry_only_when_it_is_on_disk() -> None:
     assert ready.persist.entries[-1].index == 2
     # Only n1 has the entry on disk, and one of three is no majority.
     reported = record(N1, counter=5, term=1, last=at(1, 2))
-    driven.hear(said(N1, UpdatePosition(), reported, term=1))
+    driven.hear(sent_by(N1, UpdatePosition(), reported, term=1))
     assert driven.node.status.commit == at(1, 1)
     driven.node.on_persisted()
     assert driven.node.status.commit == at(1, 2)
@@ -184,7 +184,7 @@ def test_rule_1_a_leader_counts_its_own_entry_only_when_it_is_on_disk() -> None:
 
 def test_rule_1_no_vote_leaves_before_it_is_on_disk() -> None:
     driven = Driven()
-    driven.hear(said(N1, RequestVote(Term(1), ORIGIN, pre_vote=False), term=1))
+    driven.hear(sent_by(N1, RequestVote(Term(1), ORIGIN, pre_vote=False), term=1))
     ready = driven.node.take_ready()
     effects = list(ready.effects())
     assert ready.persist is not None
@@ -198,20 +198,20 @@ def test_rule_1_no_vote_leaves_before_it_is_on_disk() -> None:
 def test_rule_2_a_pre_vote_round_changes_neither_term_nor_vote_on_either_side() -> None:
     requested = Driven(DurableState(HardState(term=Term(3), vote=N2)))
     requested.now = LATER
-    requested.hear(said(N1, RequestVote(Term(4), ORIGIN, pre_vote=True), term=3))
+    requested.hear(sent_by(N1, RequestVote(Term(4), ORIGIN, pre_vote=True), term=3))
     readys = requested.obey()
     (vote,) = [m.body for r in readys for m in r.messages if isinstance(m.body, Vote)]
     assert vote == Vote(term=Term(4), granted=True, pre_vote=True)
     assert all(ready.persist is None for ready in readys)
     assert requested.node.status.term == 3
 
-    asking = Driven(DurableState(HardState(term=Term(3), vote=N2)))
-    asking.now = LATER
-    asking.node.tick(asking.now)
-    readys = asking.obey()
-    assert asking.node.status.role == "pre_candidate"
+    requesting = Driven(DurableState(HardState(term=Term(3), vote=N2)))
+    requesting.now = LATER
+    requesting.node.tick(requesting.now)
+    readys = requesting.obey()
+    assert requesting.node.status.role == "pre_candidate"
     assert all(ready.persist is None for ready in readys)
-    assert asking.node.status.term == 3
+    assert requesting.node.status.term == 3
 
 
 def test_rule_5_a_leader_never_truncates() -> None:
@@ -228,9 +228,9 @@ def test_rule_7_a_new_leader_appends_a_no_op_at_once_and_earlier_entries_wait_fo
     driven = Driven(DurableState(HardState(term=Term(1)), (earlier,)))
     driven.lead()
     assert driven.node.log[1:] == (Entry(Term(2), LogIndex(2), None, ()),)
-    driven.hear(said(N1, UpdatePosition(), record(N1, counter=5, term=2, last=at(1, 1)), term=2))
+    driven.hear(sent_by(N1, UpdatePosition(), record(N1, counter=5, term=2, last=at(1, 1)), term=2))
     assert driven.node.status.commit == ORIGIN
-    driven.hear(said(N1, UpdatePosition(), record(N1, counter=6, term=2, last=at(2, 2)), term=2))
+    driven.hear(sent_by(N1, UpdatePosition(), record(N1, counter=6, term=2, last=at(2, 2)), term=2))
     assert driven.node.status.commit == at(2, 2)
 
 
@@ -238,23 +238,25 @@ def test_rule_9_gossip_about_the_leader_confirms_no_read() -> None:
     driven = Driven()
     driven.lead()
     committed = record(N1, counter=5, term=1, last=at(1, 1))
-    driven.hear(said(N1, UpdatePosition(), committed, term=1))
+    driven.hear(sent_by(N1, UpdatePosition(), committed, term=1))
     driven.obey()
     read = ReadKeys(("x",), Consistency.LINEARIZABLE)
     driven.node.step(Message("c", N0, RequestId(1), Term(0), (), read), driven.now)
     requested = [m for r in driven.obey() for m in r.messages if is_to(m, N1, Heartbeat)]
-    news = [
+    update = [
         structs.replace(record(n, counter=9, term=1, last=at(1, 1)), leader=N0) for n in (N1, N2)
     ]
-    driven.hear(said(N1, Heartbeat(), *news, term=1), said(N2, UpdatePosition(), *news, term=1))
+    driven.hear(
+        sent_by(N1, Heartbeat(), *update, term=1), sent_by(N2, UpdatePosition(), *update, term=1)
+    )
     assert not [m for r in driven.obey() for m in r.messages if isinstance(m.body, Values)]
-    driven.hear(said(N1, HeartbeatReply(), term=1, request=requested[0].request))
+    driven.hear(sent_by(N1, HeartbeatReply(), term=1, request=requested[0].request))
     assert [m for r in driven.obey() for m in r.messages if isinstance(m.body, Values)]
 
 
 def test_d2_an_answer_of_a_lower_term_is_read_and_the_asker_learns_the_higher_one() -> None:
     driven = Driven(DurableState(HardState(term=Term(5))))
-    driven.hear(said(N1, RequestVote(Term(2), ORIGIN, pre_vote=False), term=2))
+    driven.hear(sent_by(N1, RequestVote(Term(2), ORIGIN, pre_vote=False), term=2))
     (answer,) = [m for r in driven.obey() for m in r.messages if isinstance(m.body, Vote)]
     assert answer.body == Vote(term=Term(2), granted=False, pre_vote=False)
     assert answer.term == 5
@@ -263,56 +265,56 @@ def test_d2_an_answer_of_a_lower_term_is_read_and_the_asker_learns_the_higher_on
 def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it() -> None:
     driven = Driven()
     leader = structs.replace(record(N1, term=1, last=at(1, 3)), leader=N1)
-    driven.hear(said(N1, Heartbeat(), leader, term=1))
+    driven.hear(sent_by(N1, Heartbeat(), leader, term=1))
     (pull,) = [m for r in driven.obey() for m in r.messages if is_to(m, N1, PullEntries)]
     pulled = PulledEntries(ORIGIN, (NO_OP,), at(1, 3), at(1, 3))
-    driven.hear(said(N1, pulled, term=1, request=pull.request))
+    driven.hear(sent_by(N1, pulled, term=1, request=pull.request))
     driven.obey()
     assert driven.node.status.commit == at(1, 1)
 
 
-def role_after(news: Message) -> str:
-    """Return n0's role after its election time-out, if ``news`` arrives just before that.
+def role_after(update: Message) -> str:
+    """Return n0's role after its election time-out, if ``update`` arrives just before that.
 
     At the start, n0 learns by gossip that n2 is the leader.
     """
     driven = Driven()
-    driven.hear(said(N1, Heartbeat(), LEADER, term=1))
+    driven.hear(sent_by(N1, Heartbeat(), LEADER, term=1))
     driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
-    driven.hear(news)
+    driven.hear(update)
     driven.obey()
     driven.node.tick(Nanos(CONFIG.election_timeout_max_ns))
     return driven.node.status.role
 
 
-def test_d8_old_news_of_the_leader_told_again_postpone_no_election() -> None:
-    assert role_after(said(N1, Heartbeat(), RELAY, LEADER, term=1)) == "pre_candidate"
+def test_d8_old_heartbeats_of_the_leader_repeated_postpone_no_election() -> None:
+    assert role_after(sent_by(N1, Heartbeat(), RELAY, LEADER, term=1)) == "pre_candidate"
 
 
 def test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time() -> None:
-    news = said(N1, Heartbeat(), RELAY, term=1)
+    update = sent_by(N1, Heartbeat(), RELAY, term=1)
     for beat, role in ((1, "pre_candidate"), (2, "follower")):
         digest = Digest(N2, Incarnation(1), counter=1, beat=beat)
-        assert role_after(structs.replace(news, digest=(*news.digest, digest))) == role
+        assert role_after(structs.replace(update, digest=(*update.digest, digest))) == role
 
 
-def test_d8_who_stands_by_a_record_that_we_lack_tells_us_nothing() -> None:
-    news = said(N1, Heartbeat(), RELAY, term=1)
+def test_d8_who_stands_by_a_record_that_we_lack_shows_us_nothing() -> None:
+    update = sent_by(N1, Heartbeat(), RELAY, term=1)
     # The digest refers to n2's second record, which we lack. It may say that n2 no longer leads.
     digest = Digest(N2, Incarnation(1), counter=2, beat=9)
-    assert role_after(structs.replace(news, digest=(digest,))) == "pre_candidate"
+    assert role_after(structs.replace(update, digest=(digest,))) == "pre_candidate"
 
 
-def test_d8_fresh_news_of_the_leader_through_others_postpone_it() -> None:
+def test_d8_fresh_heartbeats_of_the_leader_through_others_postpone_it() -> None:
     fresh = structs.replace(LEADER, counter=2)
-    assert role_after(said(N1, Heartbeat(), RELAY, fresh, term=1)) == "follower"
+    assert role_after(sent_by(N1, Heartbeat(), RELAY, fresh, term=1)) == "follower"
 
 
 def test_d8_terms_are_adopted_before_the_map_is_read() -> None:
     driven = Driven()
     leader = structs.replace(record(N2, term=4), leader=N2)
-    driven.hear(said(N1, Heartbeat(), leader, term=1))
+    driven.hear(sent_by(N1, Heartbeat(), leader, term=1))
     assert (driven.node.status.term, driven.node.status.leader) == (4, N2)
 
 
@@ -321,10 +323,10 @@ def test_d1_what_is_not_committed_is_not_applied_and_may_be_rolled_back() -> Non
     driven = Driven(DurableState(HardState(term=Term(1)), (entry,)))
     assert driven.node.status.applied == 0
     leader = structs.replace(record(N1, term=2, last=at(2, 1)), leader=N1)
-    driven.hear(said(N1, Heartbeat(), leader, term=2))
+    driven.hear(sent_by(N1, Heartbeat(), leader, term=2))
     (pull,) = [m for r in driven.obey() for m in r.messages if is_to(m, N1, PullEntries)]
     mismatch = PullMismatch(at(2, 1), (at(2, 1),), ORIGIN)
-    driven.hear(said(N1, mismatch, term=2, request=pull.request))
+    driven.hear(sent_by(N1, mismatch, term=2, request=pull.request))
     driven.obey()
     assert driven.node.log == ()
     assert driven.node.status.applied == 0
@@ -338,14 +340,14 @@ def test_d6_an_answer_to_an_earlier_round_counts_no_more() -> None:
         driven.node.tick(driven.now)
         rounds += [m for r in driven.obey() for m in r.messages if is_to(m, N1, RequestVote)]
     granted = Vote(term=Term(1), granted=True, pre_vote=True)
-    driven.hear(said(N1, granted, request=rounds[0].request))
+    driven.hear(sent_by(N1, granted, request=rounds[0].request))
     assert driven.node.status.role == "pre_candidate"
-    driven.hear(said(N1, granted, request=rounds[1].request))
+    driven.hear(sent_by(N1, granted, request=rounds[1].request))
     assert driven.node.status.role == "candidate"
 
 
 def test_d8_a_node_learns_nothing_of_itself_from_others() -> None:
     driven = Driven(DurableState(HardState(incarnation=Incarnation(1), term=Term(1), vote=N0)))
     former = structs.replace(record(N0, counter=9, term=1), leader=N0)
-    driven.hear(said(N1, Heartbeat(), record(N1, term=1), former, term=1))
+    driven.hear(sent_by(N1, Heartbeat(), record(N1, term=1), former, term=1))
     assert driven.node.status.leader is None

@@ -47,20 +47,20 @@ def test_a_longer_log_of_an_older_term_is_not_up_to_date() -> None:
 
 
 def test_a_vote_is_given_once_a_term_and_repeated_to_the_same_candidate() -> None:
-    ask = RequestVote(Term(2), at(1, 1), pre_vote=False)
-    assert RULES.grants_vote(ask, A, Term(2), None, at(1, 1))
-    assert RULES.grants_vote(ask, A, Term(2), A, at(1, 1))
-    assert not RULES.grants_vote(ask, A, Term(2), B, at(1, 1))
-    assert not RULES.grants_vote(ask, A, Term(3), None, at(1, 1))
-    assert not RULES.grants_vote(ask, A, Term(2), None, at(1, 2))
+    request = RequestVote(Term(2), at(1, 1), pre_vote=False)
+    assert RULES.grants_vote(request, A, Term(2), None, at(1, 1))
+    assert RULES.grants_vote(request, A, Term(2), A, at(1, 1))
+    assert not RULES.grants_vote(request, A, Term(2), B, at(1, 1))
+    assert not RULES.grants_vote(request, A, Term(3), None, at(1, 1))
+    assert not RULES.grants_vote(request, A, Term(2), None, at(1, 2))
 
 
 def test_a_pre_vote_is_refused_by_whoever_hears_a_leader() -> None:
-    ask = RequestVote(Term(2), at(1, 1), pre_vote=True)
-    assert RULES.grants_pre_vote(ask, Term(1), at(1, 1), has_live_leader=False)
-    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 1), has_live_leader=True)
-    assert not RULES.grants_pre_vote(ask, Term(2), at(1, 1), has_live_leader=False)
-    assert not RULES.grants_pre_vote(ask, Term(1), at(1, 2), has_live_leader=False)
+    request = RequestVote(Term(2), at(1, 1), pre_vote=True)
+    assert RULES.grants_pre_vote(request, Term(1), at(1, 1), has_live_leader=False)
+    assert not RULES.grants_pre_vote(request, Term(1), at(1, 1), has_live_leader=True)
+    assert not RULES.grants_pre_vote(request, Term(2), at(1, 1), has_live_leader=False)
+    assert not RULES.grants_pre_vote(request, Term(1), at(1, 2), has_live_leader=False)
 
 
 def test_a_vote_of_an_older_election_does_not_count() -> None:
@@ -320,15 +320,15 @@ def test_only_a_higher_term_is_adopted_and_it_ends_every_leadership() -> None:
     assert RULES.steps_down(message, is_leader=True)
 
 
-def test_an_answer_belongs_to_the_election_that_asked_for_it() -> None:
+def test_an_answer_belongs_to_the_election_that_requested_it() -> None:
     assert RULES.is_current_election(RequestId(7), RequestId(7))
     assert not RULES.is_current_election(RequestId(6), RequestId(7))
 
 
 def test_an_election_time_out_is_drawn_between_its_limits() -> None:
     rng = random.Random(1)
-    drawn = {RULES.election_timeout(Nanos(10), Nanos(20), rng) for _ in range(200)}
-    assert drawn == set(range(10, 21))
+    sampled = {RULES.election_timeout(Nanos(10), Nanos(20), rng) for _ in range(200)}
+    assert sampled == set(range(10, 21))
 
 
 def test_silence_is_minded_in_every_term() -> None:
@@ -341,11 +341,11 @@ def test_a_leader_needs_a_majority_in_touch() -> None:
     assert not RULES.has_active_quorum(2, 5)
 
 
-def test_a_record_told_again_is_no_news() -> None:
+def test_a_record_repeated_is_no_sign_of_life() -> None:
     assert not RULES.duplicate_proves_alive()
 
 
-def test_entries_are_given_only_after_the_very_entry_that_is_asked_for() -> None:
+def test_entries_are_given_only_after_the_very_entry_that_is_requested() -> None:
     assert RULES.log_matches(at(1, 2), at(1, 2), matched=False)
     assert not RULES.log_matches(at(1, 2), at(2, 2), matched=True)
     assert not RULES.log_matches(at(1, 2), None, matched=True)
@@ -372,8 +372,8 @@ def test_a_leader_has_stepped_down_when_its_own_record_says_so() -> None:
 
 
 def test_everything_is_saved_before_any_message_leaves() -> None:
-    asks = RequestVote(Term(2), at(1, 1), pre_vote=False)
-    assert RULES.persists_before_send([Heartbeat(), asks])
+    requests = RequestVote(Term(2), at(1, 1), pre_vote=False)
+    assert RULES.persists_before_send([Heartbeat(), requests])
     assert RULES.persists_before_send([])
 
 

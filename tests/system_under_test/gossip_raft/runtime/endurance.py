@@ -37,8 +37,8 @@ BETWEEN_KILLS_S = 1.0
 SETTLE_S = 60.0
 KEYS_AT_ONCE = 200
 COMPACTING = {"snapshot_entries_max": 500, "log_keep": 100}
-Hurt: TypeAlias = Callable[[Path, random.Random], None]
-KEPT_BY_A_THIEF = frozenset({"trace.jsonl", "server.log", "lock", "cluster-configuration.json"})
+Damage: TypeAlias = Callable[[Path, random.Random], None]
+KEPT_BY_WIPE = frozenset({"trace.jsonl", "server.log", "lock", "cluster-configuration.json"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +50,7 @@ class Endured:
         starting: The number of kills that hit a node while it was still starting up.
         seconds: The time for which nodes were being killed.
         deaths: Nodes that died without being killed: there must be none.
-        damaged, robbed: The node whose log was damaged, and the one whose log was deleted.
+        damaged, wiped: The node whose log was damaged, and the one whose log was deleted.
         missing: Keys whose write was acknowledged, but is gone.
     """
 
@@ -60,7 +60,7 @@ class Endured:
     seconds: float
     deaths: tuple[str, ...]
     damaged: str
-    robbed: str
+    wiped: str
     missing: tuple[str, ...]
     disagreement: str | None
     verdict: Verdict
@@ -79,7 +79,7 @@ async def endure(directory: Path, seconds: float, seed: int) -> Endured:
             for number in range(CLIENTS)
         ]
         killer = Killer(cluster, random.Random(seed))
-        damaged, robbed = await killer.run(seconds, (_damage, _rob))
+        damaged, wiped = await killer.run(seconds, (_damage, _wipe))
         stopped.set()
         await asyncio.gather(*writers)
         disagreement = await _settle(cluster)
@@ -96,7 +96,7 @@ async def endure(directory: Path, seconds: float, seed: int) -> Endured:
         seconds=killer.seconds,
         deaths=tuple(str(cluster.deaths.get_nowait()) for _ in range(cluster.deaths.qsize())),
         damaged=damaged,
-        robbed=robbed,
+        wiped=wiped,
         missing=missing,
         disagreement=disagreement,
         verdict=verdict,
@@ -131,18 +131,20 @@ class Killer:
         self._coming: dict[NodeId, asyncio.Task[object]] = {}
         self._struck: NodeId | None = None
         self._killing = asyncio.Lock()
-        self._hurt: list[NodeId] = []
+        self._damage: list[NodeId] = []
         self.kills = self.starting = 0
         self.seconds = 0.0
 
-    async def run(self, seconds: float, strikes: Sequence[Hurt]) -> tuple[str, ...]:
+    async def run(self, seconds: float, strikes: Sequence[Damage]) -> tuple[str, ...]:
         """Kill and restart nodes for ``seconds``, and damage disks meanwhile.
 
         Each function in ``strikes`` damages the disk of one node. At the end, wait until all nodes
         serve again, and return the names of the damaged ones.
         """
         clock = RunClock()
-        waiting = [(seconds * n / (len(strikes) + 1), hurt) for n, hurt in enumerate(strikes, 1)]
+        waiting = [
+            (seconds * n / (len(strikes) + 1), damage) for n, damage in enumerate(strikes, 1)
+        ]
         striking: list[asyncio.Task[str]] = []
         while clock.now() / 1e9 < seconds:
             if waiting and waiting[0][0] <= clock.now() / 1e9:
@@ -177,7 +179,7 @@ class Killer:
         if restart:
             self._coming[name] = asyncio.create_task(node.start())
 
-    async def _strike(self, hurt: Hurt) -> str:
+    async def _strike(self, damage: Damage) -> str:
         """Stop a follower that was not damaged before, damage its disk, and return its name.
 
         The node must refuse to start on that disk, and is then started with ``rebuild``. Until then
@@ -189,8 +191,8 @@ class Killer:
         async with self._killing:
             self._struck = name
             await self._kill(name, restart=False)
-        hurt(node.spec.directory, self._rng)
-        self._hurt.append(name)
+        damage(node.spec.directory, self._rng)
+        self._damage.append(name)
         try:
             await node.start()
         except ProcessFailed:
@@ -214,7 +216,7 @@ class Killer:
         while not over():
             statuses = await self._cluster.statuses()
             followers = [node for node, status in statuses.items() if status.role == "follower"]
-            if others := [node for node in followers if node not in self._hurt]:
+            if others := [node for node in followers if node not in self._damage]:
                 return self._rng.choice(others)
         raise AssertionError("nobody follows that is not yet hurt")
 
@@ -227,10 +229,10 @@ def _damage(directory: Path, rng: random.Random) -> None:
     wal.write_bytes(data)
 
 
-def _rob(directory: Path, _rng: random.Random) -> None:
+def _wipe(directory: Path, _rng: random.Random) -> None:
     """Delete a node's log and snapshots; its trace stays for the checkers."""
     for path in directory.iterdir():
-        if path.name not in KEPT_BY_A_THIEF and path.name != "identity":
+        if path.name not in KEPT_BY_WIPE and path.name != "identity":
             path.unlink()
 
 
@@ -277,7 +279,7 @@ def main() -> ExitCode:
     sys.stdout.write(
         f"seed {arguments.seed}: {endured.acknowledged:,} writes acknowledged,"
         f" {endured.kills} kills in {endured.seconds:.0f} s ({endured.starting} amid a start),"
-        f" {len(endured.deaths)} other deaths, {endured.damaged} damaged, {endured.robbed} robbed;"
+        f" {len(endured.deaths)} other deaths, {endured.damaged} damaged, {endured.wiped} robbed;"
         f" {len(endured.missing)} missing {endured.missing[:5]};"
         f" {endured.disagreement or 'all nodes have the same log'};"
         f" {verdict_message(endured.verdict)}\n"

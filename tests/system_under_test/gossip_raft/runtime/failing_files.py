@@ -15,10 +15,10 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 
 
 @contextmanager
-def small_file_system(place: Path, mebibytes: int) -> Iterator[None]:
-    """Mount a small file system at ``place``; skip the test if that is not permitted."""
+def small_file_system(directory: Path, mebibytes: int) -> Iterator[None]:
+    """Mount a small file system at ``directory``; skip the test if that is not permitted."""
     options = f"size={mebibytes}m"
-    mount = ["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(place)]
+    mount = ["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(directory)]
     if subprocess.run(mount, capture_output=True, check=False).returncode:
         # Only root may mount. Without root, test_storage_faults still tests a full disk by
         # replacing ``FileOps``; the skipped test only repeats that on a real file system.
@@ -26,7 +26,7 @@ def small_file_system(place: Path, mebibytes: int) -> Iterator[None]:
     try:
         yield
     finally:
-        subprocess.run(["umount", "-l", str(place)], check=True)
+        subprocess.run(["umount", "-l", str(directory)], check=True)
 
 
 class Crash(BaseException):

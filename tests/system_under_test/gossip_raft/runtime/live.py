@@ -52,7 +52,7 @@ TIMING = {
     "election_timeout_max_ms": 800,
     "heartbeat_interval_ms": 50,
 }
-PATIENCE = SessionTimeouts(operation=Nanos(30_000_000_000))
+TIMEOUT = SessionTimeouts(operation=Nanos(30_000_000_000))
 
 
 class LiveCluster:
@@ -88,7 +88,7 @@ class LiveCluster:
         for port in self._ports.values():
             port.close()
 
-    def client(self, contact: str = "n0", timeouts: SessionTimeouts = PATIENCE) -> GrpcClient:
+    def client(self, contact: str = "n0", timeouts: SessionTimeouts = TIMEOUT) -> GrpcClient:
         name = ClientId(f"c{next(self._names)}")
         connections = Connections(self.addresses, "test")
         return GrpcClient(name, connections, NodeId(contact), timeouts)
@@ -116,7 +116,7 @@ class LiveCluster:
         lines = (self.directory / node / "trace.jsonl").read_bytes()
         return msgspec.json.Decoder(NodeEvent).decode_lines(lines)
 
-    def judge(self, *more: str) -> Verdict:
+    def check(self, *more: str) -> Verdict:
         """Check the traces of all nodes, including the additional ones named in ``more``."""
         traces = {node: self.trace(node) for node in (*self.addresses, *more)}
         return check_traces(traces, budget=Budget())

@@ -172,7 +172,7 @@ def test_timing_that_makes_no_sense_is_the_files_fault() -> None:
         configuration.node_config(NodeId("n0"))
 
 
-def test_an_unknown_node_is_told_the_known_ones() -> None:
+def test_an_unknown_node_is_refused_with_the_known_ones() -> None:
     configuration = parse_configuration(json.dumps(document()), FILE)
     with pytest.raises(ConfigurationError, match="nodes: 'n7' is not one of n0, n1"):
         configuration.node_config(NodeId("n7"))

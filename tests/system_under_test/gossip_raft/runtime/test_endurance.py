@@ -10,7 +10,7 @@ from tests.system_under_test.gossip_raft.runtime.endurance import endure
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 
-async def test_a_cluster_that_is_killed_damaged_and_robbed_loses_nothing(tmp_path: Path) -> None:
+async def test_a_cluster_that_is_killed_damaged_and_wiped_loses_nothing(tmp_path: Path) -> None:
     endured = await endure(tmp_path, seconds=6, seed=1)
     assert endured.missing == ()
     assert endured.disagreement is None

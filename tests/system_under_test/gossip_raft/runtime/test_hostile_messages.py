@@ -235,23 +235,25 @@ async def test_peer_that_does_not_speak_http2_is_hung_up_on(node: NodeInProcess)
     assert state(node) == before
 
 
-async def test_a_strangers_term_is_not_heeded_unless_its_log_is_longer(node: NodeInProcess) -> None:
+async def test_a_non_members_term_is_not_accepted_unless_its_log_is_longer(
+    node: NodeInProcess,
+) -> None:
     before = state(node)
-    for last, said_of, heeded in (
+    for last, reported, accepted in (
         (before.last, "n7", False),
         (LONG, "n1", False),  # A record of another node does not count.
         (LONG, "n7", True),  # With a longer log, n7 may be a member (PROTOCOL D12).
     ):
-        gossip = record(said_of, last, term=99)
+        gossip = record(reported, last, term=99)
         message = Message("n7", "n0", RequestId(1), Term(99), (gossip,), Heartbeat())
         data = Codec("test").encode(message).SerializeToString()
-        if heeded:
+        if accepted:
             await send(node, BY_NAME["HeartbeatRPC"].path, data)
         else:
             with pytest.raises(grpc.aio.AioRpcError) as caught:
                 await send(node, BY_NAME["HeartbeatRPC"].path, data, timeout_s=0.5)
             assert caught.value.code() is grpc.StatusCode.DEADLINE_EXCEEDED
-        assert state(node).term == (99 if heeded else before.term)
+        assert state(node).term == (99 if accepted else before.term)
     assert structs.replace(state(node), term=before.term) == before
 
 
@@ -306,14 +308,14 @@ def requests(*kinds: type[Body]) -> st.SearchStrategy[list[Message]]:
     return st.lists(messages(any_body), min_size=1, max_size=12)
 
 
-async def survives(said: list[Message], source: str, peer: str | None) -> Status:
+async def survives(messages: list[Message], source: str, peer: str | None) -> Status:
     """Start a node, send it all messages at once as ``source``, and return the node's status."""
     codec = Codec("test")
     with tempfile.TemporaryDirectory() as directory:
         async with node_in_process(Path(directory), peer=peer) as node:
             async with grpc.aio.insecure_channel(node.address) as channel:
                 calls = []
-                for number, message in enumerate(said):
+                for number, message in enumerate(messages):
                     encoded: Any = codec.encode(
                         structs.replace(
                             message, source=source, target="n0", request=RequestId(number)
@@ -329,12 +331,12 @@ async def survives(said: list[Message], source: str, peer: str | None) -> Status
 
 @UNHURRIED
 @given(requests(*FROM_CLIENTS))
-def test_whatever_well_formed_clients_say_a_node_lives_on(said: list[Message]) -> None:
-    status = asyncio.run(survives(said, "c", peer=None))
+def test_whatever_well_formed_clients_say_a_node_lives_on(received: list[Message]) -> None:
+    status = asyncio.run(survives(received, "c", peer=None))
     assert status.term < 10  # The node must ignore the term that a client's envelope claims.
 
 
 @UNHURRIED
 @given(requests(*FROM_PEERS))
-def test_whatever_well_formed_peers_say_a_node_lives_on(said: list[Message]) -> None:
-    asyncio.run(survives(said, "n1", peer=NOBODY))
+def test_whatever_well_formed_peers_say_a_node_lives_on(received: list[Message]) -> None:
+    asyncio.run(survives(received, "n1", peer=NOBODY))

@@ -108,7 +108,7 @@ async def test_dead_and_silent_clusters_leave_different_outcomes(tmp_path: Path)
         await client.close()
 
 
-async def test_an_unexpected_death_is_told_with_status_and_log(tmp_path: Path) -> None:
+async def test_an_unexpected_death_is_reported_with_status_and_log(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, size=1) as cluster:
         pid = (await cluster.processes.nodes[NodeId("n0")].start()).pid
         os.kill(pid, signal.SIGKILL)

@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import Admi
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
-    PATIENCE,
+    TIMEOUT,
     TIMING,
     LiveCluster,
     live_cluster,
@@ -70,7 +70,7 @@ class Writer:
         self._stopping = False
         addresses = {**cluster.addresses, N3: fourth}
         connections = Connections(addresses, "test")
-        self._client = GrpcClient(ClientId(name), connections, NodeId("n0"), PATIENCE)
+        self._client = GrpcClient(ClientId(name), connections, NodeId("n0"), TIMEOUT)
         self._name = name
         self._task = asyncio.get_running_loop().create_task(self._run())
 
@@ -135,12 +135,12 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None
         for writer in writers:
             await writer.stop()
         connections = Connections({N3: address}, "test")
-        client = GrpcClient(ClientId("last"), connections, N3, PATIENCE)
+        client = GrpcClient(ClientId("last"), connections, N3, TIMEOUT)
         ending = await client.call(Execute((Put("y", 1),)))
         assert isinstance(ending, CallAnswered)
         await client.close()
         assert cluster.deaths.empty()
-    verdict = cluster.judge(N3)
+    verdict = cluster.check(N3)
     assert isinstance(verdict, Valid), verdict
 
 

@@ -70,7 +70,7 @@ async def test_a_killed_follower_catches_up_by_a_snapshot_while_writes_go_on(
         await until(cluster, converged)
         assert await cluster.read("list") == (tuple(range(1, 66)),)
     assert any(isinstance(event, SnapshotInstalled) for event in cluster.trace(N2))
-    assert isinstance(cluster.judge(), Valid)
+    assert isinstance(cluster.check(), Valid)
     for node in cluster.addresses:
         assert len(list((tmp_path / node).glob("snapshot-*"))) == 1
 
@@ -88,7 +88,7 @@ async def test_a_node_without_its_disk_rejoins_and_counts_again(tmp_path: Path) 
         await cluster.processes.nodes[NodeId("n1")].start()
         await until(cluster, converged)
         assert await cluster.read("list") == (tuple(range(1, 46)),)
-    assert isinstance(cluster.judge(), Valid)
+    assert isinstance(cluster.check(), Valid)
 
 
 async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: Path) -> None:
@@ -105,15 +105,15 @@ async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: 
         await node.start(rebuild=True)
         await write(cluster, 41, 60)
         await until(cluster, lambda statuses: converged(statuses) and is_recovered(statuses))
-    assert isinstance(cluster.judge(), Valid)
+    assert isinstance(cluster.check(), Valid)
 
 
 @pytest.fixture
 def tiny_disk(tmp_path: Path) -> Iterator[Path]:
     """Mount a file system of 8 MiB for the data of n0; skip the test if that is not permitted."""
-    place = tmp_path / "n0"
-    place.mkdir()
-    with small_file_system(place, mebibytes=8):
+    directory = tmp_path / "n0"
+    directory.mkdir()
+    with small_file_system(directory, mebibytes=8):
         yield tmp_path
 
 

@@ -40,7 +40,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connection
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from tests.system_under_test.gossip_raft.records import entry
 from tests.system_under_test.gossip_raft.runtime.failing_files import CrashingFiles
-from tests.system_under_test.gossip_raft.runtime.wire.test_client import QUESTION, FakeNode
+from tests.system_under_test.gossip_raft.runtime.wire.test_client import REQUEST, FakeNode
 
 N0 = NodeId("n0")
 FIRST = Position(Term(1), LogIndex(1))
@@ -108,9 +108,9 @@ async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
         connections = with_bug(Connections, bug)({N0: node.address}, "test")
         assert await connections._peer(N0).wait_connected(timeout_s=30)
         with pytest.raises(error):
-            await connections.request(QUESTION, 1.0)
+            await connections.request(REQUEST, 1.0)
         async with asyncio.timeout(10):
-            await node.was_asked.wait()
+            await node.got_request.wait()
         await connections.close()
 
 
@@ -125,7 +125,9 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
         assert await gateway._connections._peer(N0).wait_connected(timeout_s=30)
         assert isinstance(await gateway.execute(Execute((Raw("{}"),))), CallTimedOut)
         await gateway.close()
-    sent = {message.body.session for message in node.asked if isinstance(message.body, PutEntries)}
+    sent = {
+        message.body.session for message in node.requests if isinstance(message.body, PutEntries)
+    }
     assert len(sent) == sessions
 
 

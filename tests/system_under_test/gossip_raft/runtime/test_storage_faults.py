@@ -173,21 +173,21 @@ def test_any_flipped_bit_of_a_snapshot_is_refused(tmp_path: Path) -> None:
     filled(tmp_path)
     file = tmp_path / f"snapshot-{20:020}.bin"
     data = file.read_bytes()
-    for place in range(len(data)):
+    for offset in range(len(data)):
         damaged = bytearray(data)
-        damaged[place] ^= 1 << place % 8
+        damaged[offset] ^= 1 << offset % 8
         file.write_bytes(damaged)
         with pytest.raises(CorruptLog, match="checksum"):
             loaded(tmp_path)
 
 
-def test_any_flipped_bit_of_a_log_written_anew_is_refused(tmp_path: Path) -> None:
+def test_any_flipped_bit_of_a_log_written_afresh_is_refused(tmp_path: Path) -> None:
     filled(tmp_path, PERSISTS[:5])
     file = tmp_path / "wal.log"
     data = file.read_bytes()
-    for place in range(len(data)):
+    for offset in range(len(data)):
         damaged = bytearray(data)
-        damaged[place] ^= 1 << place % 8
+        damaged[offset] ^= 1 << offset % 8
         file.write_bytes(damaged)
         with pytest.raises(CorruptLog, match=r"wal\.log: offset \d+:"):
             loaded(tmp_path)
@@ -382,10 +382,10 @@ def test_a_disk_that_cannot_be_written_is_refused_at_start(tmp_path: Path) -> No
 @pytest.fixture
 def tiny_disk(tmp_path: Path) -> Iterator[Path]:
     """Mount a file system of 6 MiB, if that is permitted."""
-    place = tmp_path / "tiny"
-    place.mkdir()
-    with small_file_system(place, mebibytes=6):
-        yield place
+    offset = tmp_path / "tiny"
+    offset.mkdir()
+    with small_file_system(offset, mebibytes=6):
+        yield offset
 
 
 async def test_a_disk_that_is_really_full_recovers_when_space_returns(

@@ -50,13 +50,13 @@ def _timeouts() -> st.SearchStrategy[dict[str, int]]:
     )
 
 
-def weathers() -> st.SearchStrategy[LinkNoise]:
+def link_noises() -> st.SearchStrategy[LinkNoise]:
     """Generate rates of message loss, duplication and delay that let a cluster make progress."""
     probability = st.sampled_from((0.0, 0.01, 0.05))
     return st.builds(LinkNoise, loss=probability, duplication=probability, straggling=probability)
 
 
-def world_options() -> st.SearchStrategy[ClusterOptions]:
+def cluster_options() -> st.SearchStrategy[ClusterOptions]:
     """Generate worlds of 3 to 5 nodes."""
     return st.builds(
         ClusterOptions,
@@ -66,7 +66,7 @@ def world_options() -> st.SearchStrategy[ClusterOptions]:
             NetworkOptions,
             latency_max_ns=st.sampled_from((2 * MS, 10 * MS, 40 * MS)),
             jitter=st.sampled_from((0.2, 1.0, 5.0)),
-            link_noise=weathers(),
+            link_noise=link_noises(),
         ),
         disk=st.builds(DiskOptions, sync_max_ns=st.sampled_from((1 * MS, 10 * MS, 50 * MS))),
         clock=st.builds(ClockOptions, drift_max_ppm=st.sampled_from((0, 100, 4_000))),

@@ -10,7 +10,7 @@ from hearsay.system_under_test.gossip_raft.simulation.clock import NodeTimer, Si
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 
-def test_a_drifting_clock_gains_what_it_was_told() -> None:
+def test_a_drifting_clock_gains_what_is_configured() -> None:
     scheduler = Scheduler()
     clock = SimulatedClock(scheduler, offset_ns=7, drift_ppm=100)
     scheduler.run_for(10 * SECOND)

@@ -138,10 +138,10 @@ def test_messages_for_a_paused_node_come_in_no_order_and_none_is_lost() -> None:
     for seed in range(5):
         cluster = cluster_of(3, seed)
         node = cluster.nodes[0]
-        life, came = cluster.processes[node], list[int]()
+        process, came = cluster.processes[node], list[int]()
         done(cluster.pause(node))
         for number in range(6):
-            life._deferred.append((came.append, number))
+            process._deferred.append((came.append, number))
         done(cluster.resume(node))
         assert sorted(came) == list(range(6))
         orders.add(tuple(came))

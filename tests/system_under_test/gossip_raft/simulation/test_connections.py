@@ -30,7 +30,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import (
 from tests.system_under_test.gossip_raft.watched import done
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
-PATIENCE = SessionTimeouts(attempt=Nanos(10 * SECOND), operation=Nanos(10 * SECOND))
+TIMEOUT = SessionTimeouts(attempt=Nanos(10 * SECOND), operation=Nanos(10 * SECOND))
 """Time-outs that leave no time for a retry, so that a test sees how the first attempt ended."""
 
 
@@ -47,7 +47,7 @@ class Alone:
         self.there, self.back = Link(CLIENTS, self.node), Link(self.node, CLIENTS)
         self._clients = 0
 
-    def ask(self, client: str | None = None) -> list[tuple[int, CallOutcome]]:
+    def request(self, client: str | None = None) -> list[tuple[int, CallOutcome]]:
         """Begin a read by a new client, optionally named ``client``; return an empty list.
 
         When the read ends, the pair (duration, ``CallOutcome``) is appended to that list.
@@ -55,7 +55,7 @@ class Alone:
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")
         began, ended = self.cluster.scheduler.now, list[tuple[int, CallOutcome]]()
-        requested = self.cluster.client(name, 0, PATIENCE)
+        requested = self.cluster.client(name, 0, TIMEOUT)
         requested.call(
             READ, lambda ending: ended.append((self.cluster.scheduler.now - began, ending))
         )
@@ -66,69 +66,69 @@ class Alone:
 
 
 def test_a_node_without_faults_answers() -> None:
-    world = Alone()
-    ended = world.ask()
-    world.run()
+    env = Alone()
+    ended = env.request()
+    env.run()
     ((_, ending),) = ended
     assert isinstance(ending, CallAnswered)
 
 
 def test_a_refused_client_knows_that_nothing_was_executed() -> None:
-    world = Alone()
-    done(world.cluster.impose([world.there], Refusing()))
-    ended = world.ask()
-    world.run(11_000)
+    env = Alone()
+    done(env.cluster.impose([env.there], Refusing()))
+    ended = env.request()
+    env.run(11_000)
     ((_, ending),) = ended
     assert isinstance(ending, CallRefused)
-    done(world.cluster.lift([world.there], Refusing()))
-    again = world.ask()
-    world.run()
+    done(env.cluster.lift([env.there], Refusing()))
+    again = env.request()
+    env.run()
     assert isinstance(again[0][1], CallAnswered)
 
 
-def test_a_crowded_node_answers_the_first_and_refuses_the_next() -> None:
-    world = Alone()
-    done(world.cluster.impose([world.there], ConnectionLimit(1)))
-    first, second = world.ask(), world.ask()
-    world.run(11_000)
+def test_a_node_at_its_connection_limit_answers_the_first_and_refuses_the_next() -> None:
+    env = Alone()
+    done(env.cluster.impose([env.there], ConnectionLimit(1)))
+    first, second = env.request(), env.request()
+    env.run(11_000)
     assert isinstance(first[0][1], CallAnswered)
     assert isinstance(second[0][1], CallRefused)
 
 
 def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not() -> None:
-    world = Alone()
-    world.cluster.client(ClientId("old"), 0, PATIENCE)
-    done(world.cluster.impose([world.there], HalfOpen()))
-    waiting, requested = world.ask("old"), world.ask("new")
-    world.run(9_000)
+    env = Alone()
+    env.cluster.client(ClientId("old"), 0, TIMEOUT)
+    done(env.cluster.impose([env.there], HalfOpen()))
+    waiting, requested = env.request("old"), env.request("new")
+    env.run(9_000)
     assert waiting == []
     assert isinstance(requested[0][1], CallAnswered)
-    world.run(2_000)
+    env.run(2_000)
     assert isinstance(waiting[0][1], CallTimedOut)
 
 
 def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> None:
     for late_ms in (0, 3_000):
-        world = Alone()
-        done(world.cluster.impose([world.there], RpcFault(RpcFaultKind.DROP_REPLY)))
+        env = Alone()
+        done(env.cluster.impose([env.there], RpcFault(RpcFaultKind.DROP_REPLY)))
         if late_ms:
-            done(world.cluster.impose([world.back], SlowClose(Nanos(late_ms * MS))))
-        client = world.cluster.client(ClientId("p0"), 0, PATIENCE)
+            done(env.cluster.impose([env.back], SlowClose(Nanos(late_ms * MS))))
+        client = env.cluster.client(ClientId("p0"), 0, TIMEOUT)
         client.call(READ, lambda _: None)
-        world.run(500)
-        (requested,) = client.in_flight_to(world.node)
-        done(world.cluster.kill(world.node))
+        env.run(500)
+        (requested,) = client.in_flight_to(env.node)
+        done(env.cluster.kill(env.node))
         if late_ms:
-            world.run(late_ms - 1)
-            assert requested in client.in_flight_to(world.node)
-            world.run(1)
-        assert requested not in client.in_flight_to(world.node)
+            env.run(late_ms - 1)
+            assert requested in client.in_flight_to(env.node)
+            env.run(1)
+        assert requested not in client.in_flight_to(env.node)
 
 
 def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None:
-    world = Alone()
-    done(world.cluster.impose([world.there], RpcFault(RpcFaultKind.FAIL)))
-    ended = world.ask()
-    world.run(11_000)
+    env = Alone()
+    done(env.cluster.impose([env.there], RpcFault(RpcFaultKind.FAIL)))
+    ended = env.request()
+    env.run(11_000)
     ((_, ending),) = ended
     assert isinstance(ending, CallTimedOut)

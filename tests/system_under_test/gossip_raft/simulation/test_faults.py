@@ -68,7 +68,7 @@ class Writing(WatchedCluster):
         if leader is not None:
             self.writes += 1
             session = Session(ClientId("writer"), self.writes)
-            self.ask(leader, PutEntries(session, (Append("x", self.writes),)))
+            self.request(leader, PutEntries(session, (Append("x", self.writes),)))
         super().run(milliseconds)
 
     def broken_with(self, fault: Fault, held: tuple[InjectedFault, ...] = ()) -> InjectedFault:
@@ -77,7 +77,7 @@ class Writing(WatchedCluster):
     def settles(self) -> bool:
         for _ in range(100):
             self.run(100)
-            recovering = any(life.host.node.recovering for life in self.processes.values())
+            recovering = any(process.host.node.recovering for process in self.processes.values())
             if not recovering and len(self.statuses()) == len(self.nodes):
                 super().run(1_000)
                 return self.everybody_applied_the_same()
@@ -134,7 +134,9 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     ],
     ids=str,
 )
-def test_a_clock_is_wrong_as_told_and_then_goes_on(fault: Fault, after: int, healed: int) -> None:
+def test_a_clock_is_wrong_as_configured_and_then_goes_on(
+    fault: Fault, after: int, healed: int
+) -> None:
     cluster = Writing()
     right = cluster.off_ns(N0)
     injected = cluster.broken_with(fault)

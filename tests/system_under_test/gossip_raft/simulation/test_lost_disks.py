@@ -46,23 +46,23 @@ def acknowledged_then_lost(rules: type[Rules], *, unnoticed: bool) -> WatchedClu
     return cluster
 
 
-def judged(cluster: WatchedCluster) -> Verdict:
+def checked(cluster: WatchedCluster) -> Verdict:
     traces = {str(node): trace for node, trace in cluster.traces.items()}
     return check_traces(traces, budget=Budget())
 
 
 def test_a_majority_that_lost_a_disk_waits_for_whoever_holds_what_was_acknowledged() -> None:
     cluster = acknowledged_then_lost(Rules, unnoticed=False)
-    assert isinstance(judged(cluster), Valid)
+    assert isinstance(checked(cluster), Valid)
     assert cluster.everybody_applied_the_same()
-    assert not any(life.host.node.recovering for life in cluster.processes.values())
+    assert not any(process.host.node.recovering for process in cluster.processes.values())
 
 
 @pytest.mark.parametrize(("rules", "unnoticed"), [(VotesAnyway, False), (Rules, True)])
 def test_a_node_that_votes_in_spite_of_a_lost_disk_does_harm(
     rules: type[Rules], unnoticed: bool
 ) -> None:
-    verdict = judged(acknowledged_then_lost(rules, unnoticed=unnoticed))
+    verdict = checked(acknowledged_then_lost(rules, unnoticed=unnoticed))
     assert isinstance(verdict, Invalid)
     kinds = {anomaly.kind for anomaly in verdict.anomalies}
     assert kinds >= {"leader completeness", "acknowledged entries are kept"}, kinds

@@ -60,7 +60,7 @@ READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
 
 
 @dataclass
-class World:
+class NetworkEnv:
     """A network of two nodes and their clients; it records which messages arrive, and when."""
 
     scheduler: Scheduler = field(default_factory=Scheduler)
@@ -68,7 +68,7 @@ class World:
     times: list[int] = field(default_factory=list)
     options: NetworkOptions = field(default_factory=NetworkOptions)
     bounced: list[tuple[Message, bool]] = field(default_factory=list)
-    _asked: int = 0
+    _requests: int = 0
 
     def __post_init__(self) -> None:
         self.network = SimulatedNetwork(
@@ -89,8 +89,8 @@ class World:
         self.bounced.append((request, is_definite))
 
     def send(self, source: str, target: str, body: Body, request: int = 0) -> int:
-        self._asked += 1
-        number = RequestId(request or self._asked)
+        self._requests += 1
+        number = RequestId(request or self._requests)
         self.network.send(Message(source, target, number, Term(0), (), body))
         return number
 
@@ -111,224 +111,224 @@ class World:
 
 
 @pytest.fixture
-def world() -> World:
-    return World()
+def env() -> NetworkEnv:
+    return NetworkEnv()
 
 
-def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(world: World) -> None:
-    under_way = world.send("a", "b", HEARTBEAT)
-    world.network.impose([AB], CUT)
-    lost, back = world.send("a", "b", HEARTBEAT), world.send("b", "a", HEARTBEAT)
-    assert world.run() == [back]
-    assert world.network.lift([AB], CUT).description == "dropped 2 messages on 1 link"
-    assert world.passes()
+def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(env: NetworkEnv) -> None:
+    under_way = env.send("a", "b", HEARTBEAT)
+    env.network.impose([AB], CUT)
+    lost, back = env.send("a", "b", HEARTBEAT), env.send("b", "a", HEARTBEAT)
+    assert env.run() == [back]
+    assert env.network.lift([AB], CUT).description == "dropped 2 messages on 1 link"
+    assert env.passes()
     assert under_way != lost
 
 
-def test_a_refusal_is_certain_and_meets_requests_only(world: World) -> None:
+def test_a_refusal_is_certain_and_meets_requests_only(env: NetworkEnv) -> None:
     client = Link(CLIENTS, "b")
-    world.network.impose([AB, client], Refusing())
-    world.send("a", "b", HEARTBEAT)
-    requested = world.send("p1", "b", READ)
-    reply = world.send("a", "b", HEARTBEAT_REPLY)
-    assert world.run() == [reply]
-    assert (requested, True) in [(message.request, sure) for message, sure in world.bounced]
-    assert (
-        "refused 2 requests on 2 links" in world.network.lift([AB, client], Refusing()).description
-    )
-    assert world.passes()
-    assert world.run_one("p1", "b", READ) == 1
+    env.network.impose([AB, client], Refusing())
+    env.send("a", "b", HEARTBEAT)
+    requested = env.send("p1", "b", READ)
+    reply = env.send("a", "b", HEARTBEAT_REPLY)
+    assert env.run() == [reply]
+    assert (requested, True) in [(message.request, sure) for message, sure in env.bounced]
+    assert "refused 2 requests on 2 links" in env.network.lift([AB, client], Refusing()).description
+    assert env.passes()
+    assert env.run_one("p1", "b", READ) == 1
 
 
-def test_a_crowded_node_serves_those_who_came_first_until_one_of_them_goes(world: World) -> None:
+def test_a_node_at_its_connection_limit_serves_those_who_came_first_until_one_of_them_goes(
+    env: NetworkEnv,
+) -> None:
     link = Link(CLIENTS, "b")
-    world.network.impose([link], ConnectionLimit(2), ("p1",))
-    assert [world.run_one(f"p{n}", "b", READ) for n in (3, 4, 1, 3)] == [1, 0, 1, 1]
-    world.network.forget("p1")
-    assert [world.run_one(f"p{n}", "b", READ) for n in (4, 5)] == [1, 0]
-    world.network.lift([link], ConnectionLimit(2))
-    assert world.run_one("p5", "b", READ) == 1
+    env.network.impose([link], ConnectionLimit(2), ("p1",))
+    assert [env.run_one(f"p{n}", "b", READ) for n in (3, 4, 1, 3)] == [1, 0, 1, 1]
+    env.network.forget("p1")
+    assert [env.run_one(f"p{n}", "b", READ) for n in (4, 5)] == [1, 0]
+    env.network.lift([link], ConnectionLimit(2))
+    assert env.run_one("p5", "b", READ) == 1
 
 
-def test_a_narrow_link_takes_its_time_for_each_message(world: World) -> None:
-    world.network.impose([AB], Throttled(1_000))
+def test_a_narrow_link_takes_its_time_for_each_message(env: NetworkEnv) -> None:
+    env.network.impose([AB], Throttled(1_000))
     for _ in range(10):
-        world.send("a", "b", HEARTBEAT)
-    assert len(world.run()) == 10
+        env.send("a", "b", HEARTBEAT)
+    assert len(env.run()) == 10
     # Each message has 60 bytes.
-    assert 600 * MS <= world.times[-1] < 610 * MS
-    world.network.lift([AB], Throttled(1_000))
-    began = world.scheduler.now
-    assert world.passes()
-    assert world.times[-1] - began < 10 * MS
+    assert 600 * MS <= env.times[-1] < 610 * MS
+    env.network.lift([AB], Throttled(1_000))
+    began = env.scheduler.now
+    assert env.passes()
+    assert env.times[-1] - began < 10 * MS
 
 
 def test_whoever_was_connected_to_a_half_open_link_is_not_heard_and_others_are(
-    world: World,
+    env: NetworkEnv,
 ) -> None:
     link = Link(CLIENTS, "b")
-    world.network.impose([link], HalfOpen(), ("p1",))
-    world.network.impose([AB], HalfOpen())
-    assert world.run_one("p1", "b", READ) == 0
-    assert world.run_one("p2", "b", READ) == 1
-    assert not world.passes()
-    assert world.run_one("a", "b", HEARTBEAT_REPLY) == 1
-    assert "dropped 1 message on 1 link" in world.network.lift([AB], HalfOpen()).description
-    assert world.passes()
+    env.network.impose([link], HalfOpen(), ("p1",))
+    env.network.impose([AB], HalfOpen())
+    assert env.run_one("p1", "b", READ) == 0
+    assert env.run_one("p2", "b", READ) == 1
+    assert not env.passes()
+    assert env.run_one("a", "b", HEARTBEAT_REPLY) == 1
+    assert "dropped 1 message on 1 link" in env.network.lift([AB], HalfOpen()).description
+    assert env.passes()
 
 
 @pytest.mark.parametrize("distribution", Distribution)
 def test_a_slow_link_is_slow_as_its_distribution_says(
-    world: World, distribution: Distribution
+    env: NetworkEnv, distribution: Distribution
 ) -> None:
     slow = Slow(Nanos(100 * MS), Nanos(50 * MS), distribution)
-    world.network.impose([AB], slow)
+    env.network.impose([AB], slow)
     taken = []
     for _ in range(500):
-        before = world.scheduler.now
-        assert world.passes()
-        taken.append((world.times[0] - before) / MS)
+        before = env.scheduler.now
+        assert env.passes()
+        taken.append((env.times[0] - before) / MS)
     mean = {Distribution.UNIFORM: 100, Distribution.NORMAL: 100}.get(distribution, 150)
     assert mean - 15 < sum(taken) / len(taken) < mean + 30
     assert (max(taken) > 300) == (distribution not in {Distribution.UNIFORM, Distribution.NORMAL})
-    world.network.lift([AB], slow)
-    before = world.scheduler.now
-    assert world.passes()
-    assert world.times[0] - before < 10 * MS
+    env.network.lift([AB], slow)
+    before = env.scheduler.now
+    assert env.passes()
+    assert env.times[0] - before < 10 * MS
 
 
-def test_slownesses_add_up(world: World) -> None:
+def test_slownesses_add_up(env: NetworkEnv) -> None:
     for milliseconds in (100, 200):
-        world.network.impose([AB], Slow(Nanos(milliseconds * MS)))
-    assert world.passes()
-    assert world.times[0] >= 300 * MS
+        env.network.impose([AB], Slow(Nanos(milliseconds * MS)))
+    assert env.passes()
+    assert env.times[0] >= 300 * MS
 
 
-def test_a_flapping_link_is_cut_by_turns(world: World) -> None:
+def test_a_flapping_link_is_cut_by_turns(env: NetworkEnv) -> None:
     flapping = Flapping(Nanos(SECOND), turn=1, turns=3)
-    world.network.impose([AB], flapping)
+    env.network.impose([AB], flapping)
     arrived = []
     for _ in range(12):
-        number = world.send("a", "b", HEARTBEAT)
-        arrived.append(number in world.run(500))
+        number = env.send("a", "b", HEARTBEAT)
+        arrived.append(number in env.run(500))
     assert arrived == [True, True, False, False, True, True] * 2
-    world.run(1_500)
-    assert world.run_one("a", "b", HEARTBEAT) == 0
-    world.network.lift([AB], flapping)
+    env.run(1_500)
+    assert env.run_one("a", "b", HEARTBEAT) == 0
+    env.network.lift([AB], flapping)
     for _ in range(8):
-        number = world.send("a", "b", HEARTBEAT)
-        assert world.run(500) == [number]
+        number = env.send("a", "b", HEARTBEAT)
+        assert env.run(500) == [number]
 
 
-def test_a_dropped_request_is_of_the_methods_named(world: World) -> None:
+def test_a_dropped_request_is_of_the_methods_named(env: NetworkEnv) -> None:
     dropped = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
-    world.network.impose([AB], dropped)
-    assert not world.passes()
-    assert world.run_one("a", "b", PULL) == 1
-    assert world.run_one("b", "a", HEARTBEAT) == 1
-    assert "dropped 1 request on 1 link" in world.network.lift([AB], dropped).description
-    assert world.passes()
+    env.network.impose([AB], dropped)
+    assert not env.passes()
+    assert env.run_one("a", "b", PULL) == 1
+    assert env.run_one("b", "a", HEARTBEAT) == 1
+    assert "dropped 1 request on 1 link" in env.network.lift([AB], dropped).description
+    assert env.passes()
 
 
 @pytest.mark.parametrize("client", [False, True])
-def test_a_request_arrives_whose_reply_is_dropped(world: World, client: bool) -> None:
+def test_a_request_arrives_whose_reply_is_dropped(env: NetworkEnv, client: bool) -> None:
     link = Link(CLIENTS, "b") if client else AB
     source, body = ("p1", READ) if client else ("a", PULL)
     silent = RpcFault(RpcFaultKind.DROP_REPLY)
-    world.network.impose([link], silent)
-    number = world.send(source, "b", body)
-    assert world.run() == [number]
-    world.send("b", source, HEARTBEAT_REPLY, number)
-    assert world.run() == []
-    other = world.send("b", source, HEARTBEAT_REPLY, 99)
-    assert world.run() == [other]
+    env.network.impose([link], silent)
+    number = env.send(source, "b", body)
+    assert env.run() == [number]
+    env.send("b", source, HEARTBEAT_REPLY, number)
+    assert env.run() == []
+    other = env.send("b", source, HEARTBEAT_REPLY, 99)
+    assert env.run() == [other]
     assert (
-        "dropped the reply to 1 request on 1 link" in world.network.lift([link], silent).description
+        "dropped the reply to 1 request on 1 link" in env.network.lift([link], silent).description
     )
-    number = world.send(source, "b", body)
-    world.run()
-    world.send("b", source, HEARTBEAT_REPLY, number)
-    assert world.run() == [number]
+    number = env.send(source, "b", body)
+    env.run()
+    env.send("b", source, HEARTBEAT_REPLY, number)
+    assert env.run() == [number]
 
 
-def test_requests_are_repeated_but_never_those_of_clients(world: World) -> None:
+def test_requests_are_repeated_but_never_those_of_clients(env: NetworkEnv) -> None:
     twice = RpcFault(RpcFaultKind.DUPLICATE)
-    world.network.impose([AB, Link(CLIENTS, "b")], twice)
-    assert world.run_one("a", "b", HEARTBEAT) == 2
-    assert world.run_one("p1", "b", READ) == 1
-    world.network.lift([AB, Link(CLIENTS, "b")], twice)
-    assert world.run_one("a", "b", HEARTBEAT) == 1
+    env.network.impose([AB, Link(CLIENTS, "b")], twice)
+    assert env.run_one("a", "b", HEARTBEAT) == 2
+    assert env.run_one("p1", "b", READ) == 1
+    env.network.lift([AB, Link(CLIENTS, "b")], twice)
+    assert env.run_one("a", "b", HEARTBEAT) == 1
 
 
-def test_a_held_back_request_comes_later(world: World) -> None:
+def test_a_held_back_request_comes_later(env: NetworkEnv) -> None:
     late = RpcFault(RpcFaultKind.DELAY, latency_ns=Nanos(1_000 * MS))
-    world.network.impose([AB], late)
+    env.network.impose([AB], late)
     for _ in range(20):
-        world.send("a", "b", HEARTBEAT)
-    assert len(world.run()) == 20
-    assert 500 * MS < world.times[-1] < 1_100 * MS
+        env.send("a", "b", HEARTBEAT)
+    assert len(env.run()) == 20
+    assert 500 * MS < env.times[-1] < 1_100 * MS
 
 
-def test_a_request_is_overtaken_by_the_next_or_waits_no_more(world: World) -> None:
-    world.network.impose([AB], RpcFault(RpcFaultKind.REORDER, methods=("HeartbeatRPC",)))
-    first = world.send("a", "b", HEARTBEAT)
-    assert world.run(100) == []
-    second = world.send("a", "b", PULL)
-    assert world.run(100) == [second, first]
-    alone = world.send("a", "b", HEARTBEAT)
-    assert world.run(900) == []
-    assert world.run(900) == [alone]
+def test_a_request_is_overtaken_by_the_next_or_waits_no_more(env: NetworkEnv) -> None:
+    env.network.impose([AB], RpcFault(RpcFaultKind.REORDER, methods=("HeartbeatRPC",)))
+    first = env.send("a", "b", HEARTBEAT)
+    assert env.run(100) == []
+    second = env.send("a", "b", PULL)
+    assert env.run(100) == [second, first]
+    alone = env.send("a", "b", HEARTBEAT)
+    assert env.run(900) == []
+    assert env.run(900) == [alone]
 
 
-def test_message_waiting_to_be_overtaken_goes_when_that_is_lifted(world: World) -> None:
+def test_message_waiting_to_be_overtaken_goes_when_that_is_lifted(env: NetworkEnv) -> None:
     reordered = RpcFault(RpcFaultKind.REORDER)
-    world.network.impose([AB], reordered)
-    waiting = world.send("a", "b", HEARTBEAT)
-    assert world.run(100) == []
-    world.network.lift([AB], reordered)
-    assert world.run() == [waiting]
+    env.network.impose([AB], reordered)
+    waiting = env.send("a", "b", HEARTBEAT)
+    assert env.run(100) == []
+    env.network.lift([AB], reordered)
+    assert env.run() == [waiting]
 
 
 def test_message_waiting_to_be_overtaken_waits_on_when_something_else_is_lifted(
-    world: World,
+    env: NetworkEnv,
 ) -> None:
     link = Link(CLIENTS, "b")
     slow = Slow(Nanos(100 * MS))
-    world.network.impose([link], RpcFault(RpcFaultKind.REORDER))
-    world.network.impose([link], slow)
-    waiting = world.send("p1", "b", READ)
-    world.network.lift([link], slow)
-    assert world.run(900) == []
-    assert world.run() == [waiting]
+    env.network.impose([link], RpcFault(RpcFaultKind.REORDER))
+    env.network.impose([link], slow)
+    waiting = env.send("p1", "b", READ)
+    env.network.lift([link], slow)
+    assert env.run(900) == []
+    assert env.run() == [waiting]
 
 
 def test_message_waiting_to_be_overtaken_goes_when_only_other_rpc_faults_are_left(
-    world: World,
+    env: NetworkEnv,
 ) -> None:
     reordered = RpcFault(RpcFaultKind.REORDER)
-    world.network.impose([AB], reordered)
-    world.network.impose([AB], RpcFault(RpcFaultKind.DROP_REPLY))
-    waiting = world.send("a", "b", HEARTBEAT)
-    world.network.lift([AB], reordered)
-    assert world.run(100) == [waiting]
-    assert world.run() == []
+    env.network.impose([AB], reordered)
+    env.network.impose([AB], RpcFault(RpcFaultKind.DROP_REPLY))
+    waiting = env.send("a", "b", HEARTBEAT)
+    env.network.lift([AB], reordered)
+    assert env.run(100) == [waiting]
+    assert env.run() == []
 
 
-def test_a_call_fails_and_nobody_can_be_sure_what_that_means(world: World) -> None:
+def test_a_call_fails_and_nobody_can_be_sure_what_that_means(env: NetworkEnv) -> None:
     link = Link(CLIENTS, "b")
-    world.network.impose([link], RpcFault(RpcFaultKind.FAIL))
-    requested = world.send("p1", "b", GetStatus())
-    assert world.run() == []
-    assert [(message.request, sure) for message, sure in world.bounced] == [(requested, False)]
+    env.network.impose([link], RpcFault(RpcFaultKind.FAIL))
+    requested = env.send("p1", "b", GetStatus())
+    assert env.run() == []
+    assert [(message.request, sure) for message, sure in env.bounced] == [(requested, False)]
 
 
-def test_conditions_are_lifted_one_by_one(world: World) -> None:
-    world.network.impose([AB], CUT)
-    world.network.impose([AB, BA], CUT)
-    world.network.lift([AB], CUT)
-    assert not world.passes()
-    world.network.lift([AB, BA], CUT)
-    assert world.passes()
+def test_conditions_are_lifted_one_by_one(env: NetworkEnv) -> None:
+    env.network.impose([AB], CUT)
+    env.network.impose([AB, BA], CUT)
+    env.network.lift([AB], CUT)
+    assert not env.passes()
+    env.network.lift([AB, BA], CUT)
+    assert env.passes()
 
 
 EVERY: tuple[Condition, ...] = (
@@ -346,17 +346,17 @@ EVERY: tuple[Condition, ...] = (
 
 
 @pytest.mark.parametrize("condition", EVERY, ids=str)
-def test_healing_all_lifts_every_condition(world: World, condition: Condition) -> None:
+def test_healing_all_lifts_every_condition(env: NetworkEnv, condition: Condition) -> None:
     links = [AB, BA, Link(CLIENTS, "b"), Link("b", CLIENTS)]
-    world.network.impose(links, condition, ("p1",))
-    world.network.heal()
+    env.network.impose(links, condition, ("p1",))
+    env.network.heal()
     for source in ("a", "p1", "p2"):
-        before = world.scheduler.now
-        number = world.send(source, "b", GetStatus())
-        assert world.run() == [number]
-        assert world.times[0] - before < 10 * MS
-        world.send("b", source, HEARTBEAT_REPLY, number)
-        assert world.run() == [number]
+        before = env.scheduler.now
+        number = env.send(source, "b", GetStatus())
+        assert env.run() == [number]
+        assert env.times[0] - before < 10 * MS
+        env.send("b", source, HEARTBEAT_REPLY, number)
+        assert env.run() == [number]
 
 
 @given(
@@ -375,24 +375,24 @@ def test_no_request_of_a_client_arrives_twice_or_after_a_certain_refusal(
     A ``Condition`` is imposed, or lifted if it is in force. An int is a number of milliseconds to
     let pass. A str names a client that sends a request.
     """
-    world = World()
+    env = NetworkEnv()
     links = [Link(CLIENTS, "b"), Link("b", CLIENTS)]
     held: set[Condition] = set()
     arrived = []
     for step in steps:
         if isinstance(step, int):
-            arrived += world.run(step)
+            arrived += env.run(step)
         elif isinstance(step, str):
-            world.send(step, "b", READ)
+            env.send(step, "b", READ)
         elif step in held:
-            world.network.lift(links, step)
+            env.network.lift(links, step)
             held.remove(step)
         else:
-            world.network.impose(links, step, ("p1",))
+            env.network.impose(links, step, ("p1",))
             held.add(step)
-    world.network.heal()
-    arrived += world.run(10_000)
-    refused = [message.request for message, is_definite in world.bounced if is_definite]
+    env.network.heal()
+    arrived += env.run(10_000)
+    refused = [message.request for message, is_definite in env.bounced if is_definite]
     assert len({*arrived, *refused}) == len(arrived) + len(refused)
 
 
@@ -404,7 +404,7 @@ def test_more_entries_than_a_transport_carries_never_arrive() -> None:
         )
         return PulledEntries(ORIGIN, entries, ORIGIN, ORIGIN)
 
-    world = World(options=NetworkOptions(entries_bytes_max=100))
+    env = NetworkEnv(options=NetworkOptions(entries_bytes_max=100))
     for count in (1, 3, 5, 50):
-        world.send("a", "b", pulled(count), count)
-    assert sorted(world.run()) == [1, 3]
+        env.send("a", "b", pulled(count), count)
+    assert sorted(env.run()) == [1, 3]

@@ -23,7 +23,7 @@ def test_event_not_yet_due_waits_and_time_stops_at_the_limit() -> None:
     assert seen == [1]
 
 
-def test_the_world_goes_on_inside_of_what_happens() -> None:
+def test_the_simulation_goes_on_inside_of_what_happens() -> None:
     scheduler, seen = Scheduler(), list[str]()
 
     def outer(_: object) -> None:

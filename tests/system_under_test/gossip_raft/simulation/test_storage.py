@@ -120,7 +120,7 @@ def random_persist(rng: random.Random, state: DurableState) -> Persist:
     return Persist(HARD, truncate_from, entries, snapshot, compact_to)
 
 
-def test_a_flipped_bit_is_noticed_and_the_node_begins_anew_as_one_that_knows() -> None:
+def test_a_flipped_bit_is_noticed_and_the_node_begins_afresh_as_one_that_knows() -> None:
     for seed in range(20):
         machine = Machine(seed)
         machine.write(appending(1, 3), appending(4, 4), appending(5, 5))
@@ -143,7 +143,7 @@ def test_a_lost_disk_is_noticed_unless_it_shall_not_be() -> None:
 
 
 @pytest.mark.parametrize("condition", [ReadOnly(), FailingSync()])
-def test_a_failed_write_is_told_and_never_reported_durable(condition: DiskCondition) -> None:
+def test_a_failed_write_is_reported_and_never_reported_durable(condition: DiskCondition) -> None:
     machine = Machine()
     machine.disk.impose(condition)
     with pytest.raises(SyncFailed):

@@ -80,7 +80,7 @@ def test_a_node_in_a_terminal_prints_its_elections(tmp_path: Path, typed: str) -
 
 
 @pytest.mark.parametrize(
-    ("typed", "address", "more", "said"),
+    ("typed", "address", "more", "message"),
     [
         ("node n7", "127.0.0.1:2", {}, "'n7' is not one of n0, n1"),
         ("node n1", "127.0.0.1:2", {"members": ["n0"]}, "lacks n1"),
@@ -89,10 +89,10 @@ def test_a_node_in_a_terminal_prints_its_elections(tmp_path: Path, typed: str) -
     ],
 )
 def test_a_part_that_cannot_work_is_refused(
-    tmp_path: Path, typed: str, address: str, more: Mapping[str, object], said: str
+    tmp_path: Path, typed: str, address: str, more: Mapping[str, object], message: str
 ) -> None:
     configure(tmp_path, ["127.0.0.1:1", address], more)
     done = hearsay_here("cluster", *typed.split(), cwd=tmp_path)
     assert done.returncode == 2
-    assert said in done.stderr
+    assert message in done.stderr
     assert [path.name for path in tmp_path.iterdir()] == [FILE_NAME]

@@ -156,7 +156,7 @@ def test_status_without_a_configuration_is_bad_input(tmp_path: Path) -> None:
     assert len(done.stderr.splitlines()) == 1
 
 
-def test_lag_and_membership_are_told_by_the_longest_log() -> None:
+def test_lag_and_membership_are_reported_by_the_longest_log() -> None:
     def status(role: str, last: int, applied: int) -> Status:
         return Status(
             role=role,

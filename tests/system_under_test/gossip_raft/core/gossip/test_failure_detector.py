@@ -12,7 +12,7 @@ from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 
 MEMBERS = N0, N1, N2, N3, N4 = tuple(NodeId(f"n{number}") for number in range(5))
-PATIENCE, TIMEOUT = 10 * 100, 500
+WAIT_TIMEOUT, TIMEOUT = 10 * 100, 500
 
 
 class Watch:
@@ -40,48 +40,48 @@ class Watch:
         return self.suspicion.tick()
 
 
-def test_a_suspect_is_probed_once_by_as_many_others_as_are_asked_for() -> None:
+def test_a_suspect_is_probed_once_by_as_many_others_as_are_requested() -> None:
     watch = Watch(probes=2)
-    assert watch.at(PATIENCE, N2, N3, N4) == []
-    ((suspect, helpers),) = watch.at(PATIENCE + 1)
+    assert watch.at(WAIT_TIMEOUT, N2, N3, N4) == []
+    ((suspect, helpers),) = watch.at(WAIT_TIMEOUT + 1)
     assert suspect == N1
     assert len(helpers) == len(set(helpers)) == 2
     assert set(helpers) < {N2, N3, N4}
-    assert watch.at(PATIENCE + 100) == []
+    assert watch.at(WAIT_TIMEOUT + 100) == []
 
 
-def test_those_who_are_suspected_themselves_are_asked_for_nothing() -> None:
+def test_those_who_are_suspected_themselves_are_requested_nothing() -> None:
     watch = Watch()
-    watch.at(PATIENCE, N4)
-    due = dict(watch.at(PATIENCE + 1))
+    watch.at(WAIT_TIMEOUT, N4)
+    due = dict(watch.at(WAIT_TIMEOUT + 1))
     assert due == {N1: (N4,), N2: (N4,), N3: (N4,)}
 
 
 def test_node_counts_as_unreachable_when_the_probes_had_their_time_and_not_before() -> None:
     watch = Watch()
-    watch.at(PATIENCE + 1, N2, N3, N4)
-    watch.at(PATIENCE + TIMEOUT, N2, N3, N4)
+    watch.at(WAIT_TIMEOUT + 1, N2, N3, N4)
+    watch.at(WAIT_TIMEOUT + TIMEOUT, N2, N3, N4)
     assert watch.suspicion.suspected == (N1,)
     assert not watch.suspicion.unreachable
-    watch.at(PATIENCE + TIMEOUT + 1)
+    watch.at(WAIT_TIMEOUT + TIMEOUT + 1)
     assert watch.suspicion.unreachable == (N1,)
 
 
-def test_news_refutes_at_once_and_what_comes_later_begins_anew() -> None:
+def test_a_sign_of_life_refutes_at_once_and_what_comes_later_begins_afresh() -> None:
     watch = Watch()
-    watch.at(PATIENCE + 1, N2, N3, N4)
-    watch.at(PATIENCE + TIMEOUT + 1, N2, N3, N4)
+    watch.at(WAIT_TIMEOUT + 1, N2, N3, N4)
+    watch.at(WAIT_TIMEOUT + TIMEOUT + 1, N2, N3, N4)
     watch.suspicion.mark_alive(N1)
     assert not watch.suspicion.suspected
     assert not watch.suspicion.unreachable
-    again = PATIENCE + TIMEOUT + 1 + PATIENCE + 1
+    again = WAIT_TIMEOUT + TIMEOUT + 1 + WAIT_TIMEOUT + 1
     assert [suspect for suspect, _ in watch.at(again, N2, N3, N4)] == [N1]
     assert not watch.suspicion.unreachable
 
 
 def test_without_indirect_probes_suspicion_is_enough() -> None:
     watch = Watch(probes=0)
-    assert watch.at(PATIENCE + 1, N2, N3, N4) == []
+    assert watch.at(WAIT_TIMEOUT + 1, N2, N3, N4) == []
     assert watch.suspicion.unreachable == (N1,)
 
 

@@ -136,14 +136,14 @@ def test_suspicion_never_makes_a_smaller_quorum_do() -> None:
     for node in others[:3]:
         done(cluster.kill(node))
     before = cluster.statuses()[leader].commit
-    cluster.ask(leader, PutEntries(Session(ClientId("c"), 1), (Append("x", 1),)))
+    cluster.request(leader, PutEntries(Session(ClientId("c"), 1), (Append("x", 1),)))
     cluster.run(2_000)
     after = cluster.statuses()
     assert set(after[others[3]].suspected) == set(others[:3])
     assert after[leader].commit == before
 
 
-def test_a_suspicion_begins_after_the_patience_and_not_before() -> None:
+def test_a_suspicion_begins_after_the_timeout_and_not_before() -> None:
     assert not Rules().suspects(Nanos(10), Nanos(10))
     assert Rules().suspects(Nanos(11), Nanos(10))
 

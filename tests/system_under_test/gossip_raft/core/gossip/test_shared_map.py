@@ -60,7 +60,7 @@ class Side:
         self.gossip.on_message(Message(known.node, self.state.id, *own))
         return known
 
-    def say(self, target: NodeId, body: Body, request: int = 1) -> Message:
+    def send(self, target: NodeId, body: Body, request: int = 1) -> Message:
         self.gossip.refresh_own_record(None)
         return self.gossip.envelope(target, RequestId(request), body)
 
@@ -70,9 +70,9 @@ class Side:
 
 def exchange(one: Side, other: Side, request: int = 1) -> tuple[Message, Message]:
     """Exchange a heartbeat and its answer; return both."""
-    requested = one.say(other.state.id, HEARTBEAT, request)
+    requested = one.send(other.state.id, HEARTBEAT, request)
     other.gossip.on_message(requested)
-    answered = other.say(one.state.id, HEARTBEAT_REPLY, request)
+    answered = other.send(one.state.id, HEARTBEAT_REPLY, request)
     one.gossip.on_message(answered)
     return requested, answered
 
@@ -119,52 +119,52 @@ def test_whatever_is_lost_one_exchange_that_arrives_repairs_it(
     for number, (sender, changed) in enumerate(lost):
         side, target = sides[sender], B if sender == A else A
         side.learn(record(changed, 3, number))
-        side.say(target, HEARTBEAT if number % 2 else UpdatePosition(), number)
+        side.send(target, HEARTBEAT if number % 2 else UpdatePosition(), number)
     exchange(sides[A], sides[B], request=100)
     one, other = sides[A].versions(), sides[B].versions()
     assert {node: one.get(node) for node in REST} == {node: other.get(node) for node in REST}
 
 
 def test_that_it_was_sent_proves_nothing_that_it_was_answered_does() -> None:
-    news = record(REST[0], 1, 1)
-    one, other = Side(A, [news]), Side(B)
+    update = record(REST[0], 1, 1)
+    one, other = Side(A, [update]), Side(B)
     for request in (1, 2):  # Both messages are lost.
-        assert news in one.say(B, UpdatePosition(), request).gossip
-    other.gossip.on_message(one.say(B, UpdatePosition(), 3))
-    answer = other.say(A, UpdatePositionReply(), 3)
-    assert news not in answer.gossip  # ``one`` has it already.
+        assert update in one.send(B, UpdatePosition(), request).gossip
+    other.gossip.on_message(one.send(B, UpdatePosition(), 3))
+    answer = other.send(A, UpdatePositionReply(), 3)
+    assert update not in answer.gossip  # ``one`` has it already.
     one.gossip.on_message(structs.replace(answer, request=RequestId(2)))
-    assert news in one.say(B, UpdatePosition(), 3).gossip
+    assert update in one.send(B, UpdatePosition(), 3).gossip
     one.gossip.on_message(answer)
-    assert news not in one.say(B, UpdatePosition(), 4).gossip
+    assert update not in one.send(B, UpdatePosition(), 4).gossip
     changed = one.learn(record(REST[0], 1, 2))
-    assert changed in one.say(B, UpdatePosition(), 5).gossip
+    assert changed in one.send(B, UpdatePosition(), 5).gossip
 
 
-def test_a_node_that_starts_anew_is_told_everything_again() -> None:
-    news = record(REST[0], 1, 1)
-    one, other = Side(A, [news]), Side(B)
+def test_a_node_that_starts_afresh_is_sent_everything_again() -> None:
+    update = record(REST[0], 1, 1)
+    one, other = Side(A, [update]), Side(B)
     exchange(one, other)
-    assert news not in one.say(B, UpdatePosition()).gossip
+    assert update not in one.send(B, UpdatePosition()).gossip
     anew = Side(B)
     anew.state.incarnation = Incarnation(2)
-    one.gossip.on_message(anew.say(A, UpdatePosition()))
-    assert news in one.say(B, UpdatePosition()).gossip
+    one.gossip.on_message(anew.send(A, UpdatePosition()))
+    assert update in one.send(B, UpdatePosition()).gossip
 
 
-def test_digest_from_a_former_life_does_not_count() -> None:
-    news = record(REST[0], 1, 1)
-    one, other = Side(A, [news]), Side(B)
+def test_digest_from_a_former_incarnation_does_not_count() -> None:
+    update = record(REST[0], 1, 1)
+    one, other = Side(A, [update]), Side(B)
     exchange(one, other)
-    late = other.say(A, HEARTBEAT)
+    late = other.send(A, HEARTBEAT)
     anew = Side(B)
     anew.state.incarnation = Incarnation(2)
-    one.gossip.on_message(anew.say(A, UpdatePosition()))
+    one.gossip.on_message(anew.send(A, UpdatePosition()))
     one.gossip.on_message(late)
-    assert news in one.say(B, UpdatePosition()).gossip
+    assert update in one.send(B, UpdatePosition()).gossip
 
 
-def test_an_answer_tells_only_the_beats_that_are_news_and_always_whom_it_takes_us_for() -> None:
+def test_an_answer_shows_only_the_new_heartbeats_and_always_whom_it_takes_us_for() -> None:
     one, other = Side(A, [record(REST[0], 1, 1)]), Side(B)
     exchange(one, other)
     requested, answered = exchange(one, other, request=2)

@@ -37,7 +37,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from tests.system_under_test.gossip_raft.records import drain, record
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
-PROMISE = 1_000
+FOLLOWER_LEASE = 1_000
 RULES = Rules()
 
 
@@ -78,7 +78,7 @@ class Scripted:
 
 
 @pytest.mark.parametrize("pre_vote", [True, False])
-@pytest.mark.parametrize(("at", "granted"), [(PROMISE - 1, False), (PROMISE, True)])
+@pytest.mark.parametrize(("at", "granted"), [(FOLLOWER_LEASE - 1, False), (FOLLOWER_LEASE, True)])
 def test_node_that_hears_the_leader_elects_no_other_for_a_time(
     pre_vote: bool, at: int, granted: bool
 ) -> None:
@@ -100,10 +100,10 @@ def test_a_repeated_old_heartbeat_binds_as_well_since_it_is_confirmed_as_well() 
     node.hear(0, "n2", Heartbeat(), leader_record(counter=6))
     (reply,) = node.hear(500, "n1", Heartbeat(), leader_record(counter=5))[:1]
     assert reply.body == HeartbeatReply()
-    assert not node.votes(500 + PROMISE - 1)
+    assert not node.votes(500 + FOLLOWER_LEASE - 1)
 
 
-def test_news_at_second_hand_binds_nobody_to_refuse_a_vote() -> None:
+def test_an_indirect_heartbeat_binds_nobody_to_refuse_a_vote() -> None:
     node = Scripted()
     node.hear(0, "n2", Heartbeat(), leader_record())
     assert node.votes(10)
@@ -141,8 +141,8 @@ def test_a_candidate_sent_by_the_leader_itself_releases_from_the_promise() -> No
 
 def test_a_node_that_comes_back_keeps_the_promises_it_may_have_made() -> None:
     again = DurableState(HardState(incarnation=Incarnation(1), term=Term(1)))
-    assert not Scripted(again).votes(PROMISE - 1)
-    assert Scripted(again).votes(PROMISE)
+    assert not Scripted(again).votes(FOLLOWER_LEASE - 1)
+    assert Scripted(again).votes(FOLLOWER_LEASE)
     assert Scripted().votes(1)  # In its first life a node has made no promises.
 
 

@@ -30,7 +30,7 @@ def test_the_chain_is_blake2b_over_three_big_endian_fields() -> None:
     assert chain_digest(5, 3, 2**64 - 1) == expected
 
 
-def test_a_digest_is_of_the_content_not_of_the_place() -> None:
+def test_a_digest_is_of_the_content_not_of_the_position() -> None:
     assert entry_digest(entry(1, 1, Put("x", 1))) == entry_digest(entry(2, 7, Put("x", 1)))
     assert entry_digest(entry(1, 1, Put("x", 1))) != entry_digest(entry(1, 1, Put("x", "1")))
     different = entry(1, 1, Put("x", 1), client="d")

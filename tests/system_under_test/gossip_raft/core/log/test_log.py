@@ -85,7 +85,7 @@ def test_a_compacted_log_behaves_like_the_whole_one_from_its_base_on(
             log.truncate(LogIndex(base - 1))
 
 
-def test_a_log_may_begin_anew_behind_a_snapshot() -> None:
+def test_a_log_may_begin_afresh_behind_a_snapshot() -> None:
     log = Log(entries([1, 1, 2]))
     base = Position(Term(3), LogIndex(9))
     log.reset(base)

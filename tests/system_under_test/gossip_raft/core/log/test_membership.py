@@ -86,9 +86,9 @@ def test_a_learner_must_get_a_round_of_entries_within_an_election_time_out() -> 
     assert not RULES.has_caught_up(Nanos(11), Nanos(10))
 
 
-def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer_log() -> None:
+def test_a_non_members_term_is_accepted_only_without_a_live_leader_and_with_a_longer_log() -> None:
     longer, own = Position(Term(1), LogIndex(6)), Position(Term(1), LogIndex(5))
-    for seen, message, recent, heeded in (
+    for seen, message, recent, accepted in (
         (1, own, True, True),  # The stranger's term is not new.
         (2, longer, True, False),
         (2, longer, False, True),
@@ -96,10 +96,10 @@ def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer
         (2, Position(Term(0), LogIndex(9)), False, False),
         (2, Position(Term(2), LogIndex(1)), False, True),
     ):
-        said_to = RULES.accepts_non_member(
+        accepted_by_rule = RULES.accepts_non_member(
             Term(seen), Term(1), message, own, has_live_leader=recent
         )
-        assert said_to is heeded, (seen, message, recent)
+        assert accepted_by_rule is accepted, (seen, message, recent)
 
 
 def test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again() -> None:

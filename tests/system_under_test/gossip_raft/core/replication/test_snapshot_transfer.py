@@ -40,7 +40,7 @@ def source_with(held: Snapshot) -> tuple[NodeState, SnapshotSource]:
     return state, SnapshotSource(state)
 
 
-def ask(source: SnapshotSource, transfer: SnapshotReceiver, bytes_max: int) -> SnapshotChunk:
+def request(source: SnapshotSource, transfer: SnapshotReceiver, bytes_max: int) -> SnapshotChunk:
     chunk = source.chunk_for(N1, transfer.next_pull(bytes_max))
     assert chunk is not None
     return chunk
@@ -55,7 +55,7 @@ def test_whatever_is_lost_or_repeated_the_image_comes_whole(
     transfer.start(N0, Position(Term(1), LogIndex(5)))
     came: list[SnapshotChunk] = []
     while transfer.snapshot() is None:
-        chunk = ask(source, transfer, bytes_max)
+        chunk = request(source, transfer, bytes_max)
         if came and rng.random() < 0.3:
             late = rng.choice(came)
             assert not transfer.is_next_chunk(late)
@@ -69,41 +69,41 @@ def test_whatever_is_lost_or_repeated_the_image_comes_whole(
 def test_a_source_goes_on_with_the_snapshot_it_began_to_serve() -> None:
     state, source = source_with(snapshot(5, b"old image"))
     transfer = SnapshotReceiver()
-    assert transfer.add(ask(source, transfer, 4))
+    assert transfer.add(request(source, transfer, 4))
     state.snapshot = snapshot(9, b"new image")
     source.tick()
-    assert transfer.add(ask(source, transfer, 40))
+    assert transfer.add(request(source, transfer, 40))
     assert transfer.snapshot() == snapshot(5, b"old image")
 
 
 def test_a_source_that_forgot_it_serves_the_newer_one_from_its_beginning() -> None:
     state, source = source_with(snapshot(5, b"old image"))
     transfer = SnapshotReceiver()
-    assert transfer.add(ask(source, transfer, 4))
+    assert transfer.add(request(source, transfer, 4))
     state.snapshot = snapshot(9, b"new image")
     state.now = Nanos(10**12)
     source.tick()
-    chunk = ask(source, transfer, 4)
+    chunk = request(source, transfer, 4)
     assert (chunk.position.index, chunk.offset) == (9, 0)
     assert transfer.add(chunk)
-    assert transfer.add(ask(source, transfer, 40))
+    assert transfer.add(request(source, transfer, 40))
     assert transfer.snapshot() == snapshot(9, b"new image")
 
 
 def test_an_image_with_another_digest_is_never_handed_out() -> None:
     _, source = source_with(snapshot(5, b"image"))
     transfer = SnapshotReceiver()
-    chunk = ask(source, transfer, 40)
+    chunk = request(source, transfer, 40)
     assert not transfer.add(structs.replace(chunk, chunk=b"imagE"))
     assert transfer.snapshot() is None
-    assert transfer.add(ask(source, transfer, 40))
+    assert transfer.add(request(source, transfer, 40))
     assert transfer.snapshot() is not None
 
 
 def test_chunks_that_make_no_sense_end_the_transfer() -> None:
     _, source = source_with(snapshot(5, b"image"))
     transfer = SnapshotReceiver()
-    chunk = ask(source, transfer, 2)
+    chunk = request(source, transfer, 2)
     assert not transfer.add(structs.replace(chunk, offset=1))
     assert not transfer.add(structs.replace(chunk, chunk=b""))
     assert not transfer.add(structs.replace(chunk, chunk=b"imagery"))

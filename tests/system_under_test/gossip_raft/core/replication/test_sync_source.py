@@ -117,7 +117,7 @@ def test_if_one_chooses_after_the_other_no_circle_forms(drawn: Map, rng: random.
 
 
 @given(st.integers(2, 9), st.integers(1, 3), st.data())
-def test_places_settle_whatever_the_round_trips_are(
+def test_sync_sources_settle_whatever_the_round_trips_are(
     size: int, children: int, data: st.DataObject
 ) -> None:
     nodes = [NodeId(f"n{i}") for i in range(size)]
@@ -135,7 +135,7 @@ def test_places_settle_whatever_the_round_trips_are(
     assert all(settled.choice(node) == settled.sources[node] for node in nodes[1:])
 
 
-def test_a_place_is_left_for_a_much_nearer_one_and_not_left_again_when_times_waver() -> None:
+def test_a_sync_source_is_left_for_a_much_nearer_one_and_not_left_again_when_times_waver() -> None:
     a, b, c = (NodeId(f"n{i}") for i in range(1, 4))
     sources: Sources = {LEADER: None, a: LEADER, b: LEADER, c: a}
     two = Map(sources, dict.fromkeys(sources, 5), 2, None)
@@ -174,7 +174,7 @@ def test_a_chain_is_not_longer_than_allowed() -> None:
     assert full.choice(c) == LEADER  # It is better to exceed the limits than to have no source.
 
 
-def test_a_child_too_many_leaves_only_for_a_better_place() -> None:
+def test_a_child_too_many_leaves_only_for_a_better_source() -> None:
     a, b = NodeId("n1"), NodeId("n2")
     two = Map({LEADER: None, a: LEADER, b: LEADER}, {LEADER: 5, a: 5, b: 5}, 1, None)
     assert two.choice(a) == LEADER

@@ -83,7 +83,7 @@ def test_a_trace_goes_on_after_a_restart_without_the_line_that_was_cut_off(tmp_p
     assert len(read(file)) == len(EVENTS)
 
 
-def test_a_file_of_one_unfinished_line_begins_anew(tmp_path: Path) -> None:
+def test_a_file_of_one_unfinished_line_begins_afresh(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
     file.write_bytes(b'{"type"')
     recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
@@ -92,7 +92,7 @@ def test_a_file_of_one_unfinished_line_begins_anew(tmp_path: Path) -> None:
     assert len(read(file)) == len(EVENTS)
 
 
-def test_a_full_disk_is_told_and_stops_what_was_to_follow() -> None:
+def test_a_full_disk_is_reported_and_stops_what_was_to_follow() -> None:
     errors: list[StorageError] = []
     recorder = TraceRecorder(Path("/dev/full"), MonotonicClock().now, errors.append)
     with pytest.raises(StorageError, match="/dev/full: No space left") as caught:
@@ -112,7 +112,7 @@ async def test_the_clock_wakes_once_and_never_too_early() -> None:
         assert await woken >= due
 
 
-async def test_a_wake_up_asked_for_again_comes_again() -> None:
+async def test_a_wake_up_requested_again_comes_again() -> None:
     clock = MonotonicClock()
     due = clock.now()
     for _ in range(2):

@@ -79,10 +79,10 @@ async def test_a_window_that_moves_while_it_is_read_leaves_no_gap(
         9: LogEntries((entry(9),), LogIndex(9), Compacted(LogIndex(7), 14)),
     }
 
-    async def ask(_service: GatewayService, _node: NodeId, request: ReadLog) -> LogEntries:
+    async def request(_service: GatewayService, _node: NodeId, request: ReadLog) -> LogEntries:
         return pages[request.first]
 
-    monkeypatch.setattr(GatewayService, "query", ask)
+    monkeypatch.setattr(GatewayService, "query", request)
     configuration = Configuration(tmp_path / "c.json", "test", {NodeId("n0"): "127.0.0.1:1"})
     service = GatewayService(configuration, SessionTimeouts())
     assert await service.log() == RawObjects(14, ("8", "x", "9", "x"))

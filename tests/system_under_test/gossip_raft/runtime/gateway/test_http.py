@@ -44,7 +44,7 @@ def gateway_of(service: Stub) -> httpx.AsyncClient:
 
 
 @pytest.mark.parametrize(
-    ("asked", "status", "first", "shown"),
+    ("requested", "status", "first", "shown"),
     [
         ("", 200, "2", [2, 3]),
         ("?from=2", 200, "2", [2, 3]),
@@ -62,10 +62,10 @@ def gateway_of(service: Stub) -> httpx.AsyncClient:
     ],
 )
 async def test_the_log_says_what_is_compacted_and_never_shows_a_gap(
-    asked: str, status: int, first: str | None, shown: object
+    requested: str, status: int, first: str | None, shown: object
 ) -> None:
     async with gateway_of(Stub()) as http:
-        answer = await http.get(f"/log{asked}")
+        answer = await http.get(f"/log{requested}")
     assert (answer.status_code, answer.headers.get("Log-First")) == (status, first)
     if status == 200:
         shown = [{"n": number} for number in cast("list[int]", shown)]

@@ -30,11 +30,11 @@ async def test_a_silent_node_delays_only_one_read_of_the_log(
 ) -> None:
     requested: list[NodeId] = []
 
-    async def ask(node: NodeId, _request: object) -> LogEntries | None:
+    async def request(node: NodeId, _request: object) -> LogEntries | None:
         requested.append(node)
         return None if node == "n0" else LogEntries(applied=LogIndex(0), entries=())
 
-    monkeypatch.setattr(service, "query", ask)
+    monkeypatch.setattr(service, "query", request)
     assert None not in (await service.log(), await service.log())
     assert requested == ["n0", "n1", "n1"]
 

@@ -24,7 +24,7 @@ async def write(node: NodeInProcess, count: int) -> None:
     await client.close()
 
 
-async def test_the_log_tells_of_leadership_and_of_the_end(tmp_path: Path) -> None:
+async def test_the_log_reports_leadership_and_of_the_end(tmp_path: Path) -> None:
     async with node_in_process(tmp_path / "n0", peer=None) as node:
         await write(node, 1)
         node.server.stop()
@@ -34,7 +34,7 @@ async def test_the_log_tells_of_leadership_and_of_the_end(tmp_path: Path) -> Non
     assert lines[-1]["reason"] == "shut down"
 
 
-async def test_a_damaged_log_is_told_in_the_log_of_the_server(tmp_path: Path) -> None:
+async def test_a_damaged_log_is_reported_in_the_log_of_the_server(tmp_path: Path) -> None:
     data = tmp_path / "n0"
     async with node_in_process(data, peer=None) as node:
         await write(node, 3)

@@ -54,9 +54,9 @@ pytestmark = pytest.mark.deep
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))
 RESULTS = Results(Position(Term(1), LogIndex(2)), (Executed(),))
-QUESTION = Message("c", N0, RequestId(1), Term(0), (), GetStatus())
+REQUEST = Message("c", N0, RequestId(1), Term(0), (), GetStatus())
 TIMEOUTS = SessionTimeouts(attempt=Nanos(200_000_000), operation=Nanos(600_000_000))
-PATIENCE = SessionTimeouts(attempt=Nanos(10_000_000_000), operation=Nanos(20_000_000_000))
+TIMEOUT = SessionTimeouts(attempt=Nanos(10_000_000_000), operation=Nanos(20_000_000_000))
 
 
 class FakeNode:
@@ -69,15 +69,15 @@ class FakeNode:
     def __init__(self, body: Body | None, *, silent: bool = False) -> None:
         self.body = body
         self.silent = silent
-        self.asked: list[Message] = []
-        self.was_asked = asyncio.Event()
+        self.requests: list[Message] = []
+        self.got_request = asyncio.Event()
         self.address = ""
         self._codec = Codec("test")
 
     async def _serve(self, request: WireRequest) -> WireMessage:
         message = self._codec.decode(request)
-        self.asked.append(message)
-        self.was_asked.set()
+        self.requests.append(message)
+        self.got_request.set()
         if self.silent:
             await asyncio.Event().wait()
         if self.body is None:
@@ -101,10 +101,12 @@ def client_of(address: str, timeouts: SessionTimeouts = TIMEOUTS) -> GrpcClient:
 
 async def test_an_answer_ends_the_call() -> None:
     async with FakeNode(RESULTS).serving() as node:
-        client = client_of(node.address, PATIENCE)
+        client = client_of(node.address, TIMEOUT)
         for _ in range(2):
             assert await client.call(WRITE) == CallAnswered(RESULTS)
-        sessions = [m.body.session.sequence for m in node.asked if isinstance(m.body, PutEntries)]
+        sessions = [
+            m.body.session.sequence for m in node.requests if isinstance(m.body, PutEntries)
+        ]
         assert sessions == [1, 2]
         await client.close()
 
@@ -120,7 +122,7 @@ async def test_a_witness_hears_how_every_transmission_ended() -> None:
         return GrpcClient(ClientId("c"), connections, N0, timeouts, on_attempt=witness)
 
     async with FakeNode(RESULTS).serving() as node:
-        client = client_at(node.address, PATIENCE)
+        client = client_at(node.address, TIMEOUT)
         await client.call(WRITE)
         ((requested, sent, ended, came),) = heard
         assert requested.target == N0
@@ -141,7 +143,7 @@ async def test_a_closed_port_is_surely_not_reached() -> None:
     port = ReservedPort()
     connections = Connections({N0: port.address}, "test")
     with pytest.raises(NotConnected, match="n0 cannot be reached"):
-        await connections.request(QUESTION, 10)
+        await connections.request(REQUEST, 10)
     await connections.close()
     port.close()
 
@@ -150,7 +152,7 @@ async def test_a_link_that_swallows_everything_is_surely_not_reached() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:  # The kernel accepts the connection.
         connections = Connections({N0: f"127.0.0.1:{silent.getsockname()[1]}"}, "test")
         with pytest.raises(NotConnected, match="n0 cannot be reached"):
-            await connections.request(QUESTION, 10)
+            await connections.request(REQUEST, 10)
         await connections.close()
 
 
@@ -169,33 +171,33 @@ async def test_so_shortly_before_its_deadline_an_operation_is_not_sent() -> None
         hasty = SessionTimeouts(attempt=Nanos(10_000_000), operation=Nanos(10_000_000))
         client = client_of(node.address, hasty)
         assert isinstance(await client.call(WRITE), CallRefused)
-        assert node.asked == []
+        assert node.requests == []
         await client.close()
 
 
-async def test_a_call_that_broke_off_is_of_unknown_fate() -> None:
+async def test_a_call_that_broke_off_is_of_unknown_outcome() -> None:
     async with FakeNode(None).serving() as node:
         client = client_of(node.address)
         assert isinstance(await client.call(WRITE), CallTimedOut)
         assert client.dead
-        assert node.asked
+        assert node.requests
         await client.close()
 
 
-async def test_call_on_a_connection_that_breaks_is_of_unknown_fate() -> None:
+async def test_call_on_a_connection_that_breaks_is_of_unknown_outcome() -> None:
     async with FakeNode(None, silent=True).serving() as node:
         second = Nanos(1_000_000_000)
         client = client_of(node.address, SessionTimeouts(attempt=second, operation=second))
         call = asyncio.get_running_loop().create_task(client.call(WRITE))
         async with asyncio.timeout(10):
-            await node.was_asked.wait()
+            await node.got_request.wait()
     # The node is gone, and nobody knows whether it executed the request before.
     assert isinstance(await call, CallTimedOut)
     assert client.dead
     await client.close()
 
 
-async def test_an_answer_that_makes_no_sense_is_of_unknown_fate() -> None:
+async def test_an_answer_that_makes_no_sense_is_of_unknown_outcome() -> None:
     async with FakeNode(RESULTS).serving() as node:
         other = GrpcClient(ClientId("c"), Connections({N0: node.address}, "other"), N0, TIMEOUTS)
         # The node fails on a message for another cluster, so the client cannot know the outcome.
@@ -208,26 +210,30 @@ async def test_unencodable_request_is_the_callers_fault() -> None:
         client = client_of(node.address)
         with pytest.raises(CodecError, match="PutEntries to n0"):
             await client.call(Execute((Put("x", 2**63),)))
-        assert node.asked == []
+        assert node.requests == []
         await client.close()
 
 
 @pytest.mark.parametrize(
     ("answer", "ending"),
-    [(RESULTS, CallAnswered), (Lost("deposed"), CallTimedOut), (NotLeader(None), CallTimedOut)],
+    [
+        (RESULTS, CallAnswered),
+        (Lost("deposed"), CallTimedOut),
+        (NotLeader(None), CallTimedOut),
+    ],
 )
 async def test_an_acknowledgement_answers_a_write(
     answer: Results | Lost | NotLeader, ending: type[object]
 ) -> None:
     async with FakeNode(Forwarded(NodeId("n1"))).serving() as node:
         connections = Connections({N0: node.address}, "test")
-        timeouts = PATIENCE if ending is CallAnswered else TIMEOUTS
+        timeouts = TIMEOUT if ending is CallAnswered else TIMEOUTS
         session = ClientSession(ClientId("c"), (N0,), N0, timeouts)
         runner = SessionRunner(session, connections, timeouts, acknowledge_to="127.0.0.1:1")
         call = asyncio.get_running_loop().create_task(runner.call(WRITE))
         async with asyncio.timeout(10):
-            await node.was_asked.wait()
-        requested = node.asked[0].body
+            await node.got_request.wait()
+        requested = node.requests[0].body
         assert isinstance(requested, PutEntries)
         assert requested.acknowledge_to == "127.0.0.1:1"
 

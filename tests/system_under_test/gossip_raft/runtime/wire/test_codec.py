@@ -77,7 +77,7 @@ def test_a_remembered_record_is_not_taken_for_one_that_differs_anywhere() -> Non
         assert codec.decode(codec.encode(message)) == message
 
 
-def test_records_of_any_number_of_strangers_are_read_and_few_are_remembered() -> None:
+def test_records_of_any_number_of_non_members_are_read_and_few_are_remembered() -> None:
     codec = Codec("test")
     strangers = tuple(structs.replace(RECORD, node=NodeId(f"s{number}")) for number in range(1000))
     message = structs.replace(HEARTBEAT, gossip=strangers)

@@ -116,9 +116,9 @@ async def ends() -> AsyncIterator[tuple[End, End]]:
 async def test_a_reply_comes_back_to_the_one_who_asked(ends: tuple[End, End]) -> None:
     n0, n1 = ends
     for request in (1, 2):
-        question = message(Heartbeat(), request)
-        n0.network.send(question)
-        assert await n1.next() == question
+        query = message(Heartbeat(), request)
+        n0.network.send(query)
+        assert await n1.next() == query
         reply = message(HeartbeatReply(), request, "n1", "n0")
         n1.network.send(reply)
         n1.network.send(reply)  # The repeated reply is ignored.
@@ -156,7 +156,7 @@ async def test_replies_may_overtake_each_other(ends: tuple[End, End]) -> None:
         assert (await n0.next()).request == request
 
 
-async def test_a_question_without_answer_is_forgotten_at_its_deadline_but_a_pull_may_wait(
+async def test_a_request_without_answer_is_forgotten_at_its_deadline_but_a_pull_may_wait(
     ends: tuple[End, End],
 ) -> None:
     n0, n1 = ends
@@ -179,7 +179,7 @@ async def test_a_caller_that_goes_away_is_forgotten(ends: tuple[End, End]) -> No
     assert await n1.forgets() == ("n0", 1)
 
 
-async def test_a_repeated_question_takes_the_place_of_the_first(ends: tuple[End, End]) -> None:
+async def test_a_repeated_request_takes_the_place_of_the_first(ends: tuple[End, End]) -> None:
     n0, n1 = ends
     pull = message(PullEntries(ORIGIN, ORIGIN, 1, Nanos(60_000_000_000)))
     n0.network.send(pull)
@@ -259,15 +259,15 @@ async def test_after_falling_silent_nothing_enters_or_leaves(ends: tuple[End, En
     assert n1.received.empty()
 
 
-async def hears(end: End, teller: End, message: Message) -> Message:
-    """Send ``message`` from ``teller`` until a message arrives at ``end``; return what arrived.
+async def hears(end: End, sender: End, message: Message) -> Message:
+    """Send ``message`` from ``sender`` until a message arrives at ``end``; return what arrived.
 
     One attempt may not be enough, because connecting takes a moment.
     """
     heard = asyncio.ensure_future(end.received.get())
     while not heard.done():
-        teller.network.send(message)
-        waited_for: list[asyncio.Future[Any]] = [heard, *teller.network._calls]
+        sender.network.send(message)
+        waited_for: list[asyncio.Future[Any]] = [heard, *sender.network._calls]
         await asyncio.wait(waited_for, return_when=asyncio.FIRST_COMPLETED)
     return heard.result()
 
