@@ -22,7 +22,7 @@ from playwright.sync_api import Page, ViewportSize, sync_playwright
 
 from benchmarks.measure import descendants_cpu_ns, now_ns, percentile
 from benchmarks.object_histories import Case, object_history
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point
 from hearsay.checker.verdict import Observations, Valid

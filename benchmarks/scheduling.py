@@ -19,7 +19,7 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.driver.effects import Dispatch, Effect, WriteEvent
 from hearsay.histories.call import Call, Ok, Outcome, is_valid_answer_count

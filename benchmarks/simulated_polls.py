@@ -8,7 +8,8 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LogEntry,

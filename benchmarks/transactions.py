@@ -31,7 +31,7 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.base.garbage_collection import suspend_gc
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.transactions.options import DEFAULT_MODELS

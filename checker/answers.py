@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final, final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude

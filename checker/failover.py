@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import UNSET, Struct
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.cluster.connectivity import forces_failover

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
 from hearsay.checker.raft.timeline import cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 
 import numpy as np
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.columns import OUTCOMES, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER

@@ -23,7 +23,7 @@ import random
 from collections.abc import Iterable
 from typing import TypeAlias, cast
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import Call
 from hearsay.workloads.generators.base import (
     Calls,

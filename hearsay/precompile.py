@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.jit_cache import stamp_file, use_jit_cache
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.near_linear.dispatch import dispatch

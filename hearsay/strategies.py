@@ -27,7 +27,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadOption
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.library.run import live_options_of, simulated_options_of, user_objects
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 
 _UNITS: Final = ((SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"))
 _NAMES_MAX: Final = 9

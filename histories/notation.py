@@ -24,7 +24,7 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias, assert_never
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import (
     UNREPORTED,
     Acquire,

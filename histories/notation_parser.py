@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import suggest_choices
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import (
     UNREPORTED,
     Acquire,

@@ -8,7 +8,7 @@ from typing import Any, Final, NewType
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Ok, Outcome, StoredCall, Txn, functions_of
 
 ProcessId = NewType("ProcessId", int)

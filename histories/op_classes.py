@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, TypeAlias, get_args
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.histories.call import (
     Call,
     CompareAndSet,

@@ -9,7 +9,7 @@ from typing import Final, assert_never
 
 from msgspec.structs import force_setattr, replace
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Indeterminate, Ok, is_valid_answer_count
 from hearsay.histories.cluster.event import (
     Completed,

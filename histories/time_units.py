@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from types import MappingProxyType
 from typing import Final, TypeVar
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 
 TIME_UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns": 1})
 """The nanoseconds in each unit, by the name that users type."""

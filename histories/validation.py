@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 from msgspec import inspect
 
+from hearsay.base.names import FieldPath
 from hearsay.base.spelling import not_one_of, suggest_choices
-
-FieldPath: TypeAlias = tuple[str | int, ...]
-"""The path of a field in a document: ``("matrix", 0, "nodes")``."""
 
 _UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`")
 _INVALID_ENUM: Final = re.compile(r"Invalid enum value '(.*)'")

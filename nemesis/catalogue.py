@@ -7,30 +7,24 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.base.names import MS, SECOND, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
-from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.custom import Custom
-from hearsay.nemesis.faults.damage import DamageFault, needs_files
-from hearsay.nemesis.faults.network import LinkConditionFault
-from hearsay.nemesis.faults.process import CrashAt
+from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,
     FaultKind,
     FaultTemplate,
     faults_of,
-    fixed_templates,
     is_default_variant,
     templates_of,
     unknown_kind_message,
 )
-from hearsay.nemesis.links.conditions import ByteCondition
 from hearsay.nemesis.schedule import Schedule, TimedFault
-from hearsay.nemesis.target import TARGETS_BY_NAME, AnyNode, Follower, Leader, Minority, Role
+from hearsay.nemesis.target import TARGETS_BY_NAME, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
 
 _ON_REQUEST: Final = "only on request"
@@ -184,41 +178,3 @@ class Catalogue:
                 return name, not_one_of(target.name, (*TARGETS_BY_NAME, *self.roles))
         reason = self.unsupported_reason(fault)
         return None if reason is None else ("kind", f"{kind_of(fault)}: {reason}")
-
-
-def _why_not_simulated(fault: Fault) -> str | None:
-    if needs_files(fault):
-        return "simulated nodes have no files"
-    if isinstance(fault, LinkConditionFault) and isinstance(fault.condition, ByteCondition):
-        return "simulated messages have no bytes"
-    reason = fault.unsupported_reason(at_syscalls=False) if isinstance(fault, CrashAt) else None
-    return reason and f"the simulator {reason}"
-
-
-CRASHES_AT_STEPS: Final = FaultKind(
-    FAULT_KINDS["crash"].summary,
-    fixed_templates(
-        CrashAt(Leader(), CrashMoment.PERSISTED),
-        CrashAt(Leader(), CrashMoment.SEND, 2),
-        CrashAt(AnyNode(), CrashMoment.PERSIST, 3),
-        CrashAt(Follower(), CrashMoment.PERSISTED, 2),
-        CrashAt(AnyNode(), CrashMoment.ANY, 25),
-    ),
-)
-"""Simulated nodes make no system calls, so they crash between the steps of the protocol."""
-
-_SMALL_SKEWS: Final = FaultKind(
-    FAULT_KINDS["clock:skew"].summary,
-    fixed_templates(
-        ClockSkew(Leader(), 3 * SECOND),
-        ClockSkew(AnyNode(), -1 * SECOND),
-        ClockSkew(Minority(), 500 * MS),
-    ),
-)
-"""A simulated node's only clock stands still instead of going back, so an hour would never end."""
-
-SIMULATOR_CATALOGUE: Final = Catalogue(
-    kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},
-    unsupported_reason=_why_not_simulated,
-)
-"""The stock faults that the simulator injects."""

@@ -14,7 +14,7 @@ from typing import Final, Literal, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.errors import BadField
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 
 
 @dataclass(frozen=True, slots=True, order=True)

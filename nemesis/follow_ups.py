@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.fault import Fault, HealAll

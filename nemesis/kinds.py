@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final, TypeAlias, get_args
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.spelling import did_you_mean, not_one_of
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.clock import (

@@ -11,14 +11,16 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.follow_ups import add_follow_up
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.trigger import BecomesLeader, Trigger
 
 

@@ -8,9 +8,10 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import FieldPath, NodeId
 from hearsay.base.spelling import not_one_of
-from hearsay.histories.validation import FieldPath, parse_validation_error
+from hearsay.base.units import Nanos
+from hearsay.histories.validation import parse_validation_error
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.target import Named, TriggerNode

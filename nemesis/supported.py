@@ -9,7 +9,7 @@ from functools import cache
 from typing import Final
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.base.user_errors import defined_at
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.clocks.leased_time import vdso_unsupported_reason

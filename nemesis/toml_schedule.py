@@ -15,10 +15,12 @@ from msgspec.structs import replace
 
 from hearsay.base.durations import parse_nanos
 from hearsay.base.errors import BadField
-from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.names import FieldPath, NodeId
 from hearsay.base.spelling import suggest_choices
-from hearsay.histories.validation import FieldPath, parse_validation_error
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
+from hearsay.base.toml_lines import MalformedToml, line_of, parse
+from hearsay.base.units import SECOND, Nanos
+from hearsay.histories.validation import parse_validation_error
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.custom import Custom
@@ -42,8 +44,8 @@ from hearsay.nemesis.schedule import (
     heal_at,
     step_mismatch,
 )
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.target import TARGETS_BY_NAME, parse_target
-from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
 from hearsay.nemesis.trigger import Trigger
 
 _TIME_MAX_TEXT: Final = f"{TIME_MAX_NS // SECOND // 3600} hours"

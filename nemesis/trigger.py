@@ -10,7 +10,8 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadField
 from hearsay.base.globs import matches, recursive_glob, require_glob
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 
 LINE_MAX_CHARS: Final = 200
 """The journal quotes at most this many characters of the log line that fired a fault."""

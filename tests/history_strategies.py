@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, assert_never
 
 from hypothesis import strategies as st
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import (
     Acquire,
     Add,

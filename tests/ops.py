@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op

@@ -34,7 +34,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.linearizability.search.compiled.steps.INITIAL_STEPS": (16, 2**14),
     "checker.linearizability.weaker.sequential._FIRST_ROUND_STATES_MAX": (1, _NEVER),
     "checker.transactions.check._ALL_MODELS_TXNS_MAX": (0, _NEVER),
-    "checker.transactions.backend.COMPILE_STEPS_MIN": (0, _NEVER),
+    "checker.transactions.jit_dispatch.COMPILE_STEPS_MIN": (0, _NEVER),
     "checker.transactions.polygraph.causal_order.BLOCK_BYTES": (1, _NEVER),
     "checker.transactions.polygraph.refuter.REFUTER_TXNS_MAX": (0, _NEVER),
     "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
@@ -58,4 +58,4 @@ def force_thresholds(side: str, patch: pytest.MonkeyPatch) -> None:
             if vars(module).get(name) is usual:
                 patch.setattr(module, name, values[SIDES.index(side)])
     if side == "high":  # Once JIT functions are loaded, they serve for all sizes.
-        homes["checker.transactions.backend.COMPILE_STEPS_MIN"]._compiled.cache_clear()
+        homes["checker.transactions.jit_dispatch.COMPILE_STEPS_MIN"]._compiled.cache_clear()

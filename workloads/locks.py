@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.models.locks import FencedMutex
 from hearsay.histories.call import (
     Acquire,

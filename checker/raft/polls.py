@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from itertools import product
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polled_logs import holes_in, record_logs
 from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, record_states

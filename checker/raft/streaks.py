@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby, pairwise
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
 from hearsay.histories.op import FOREVER
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Event, Note, without_calls
 from hearsay.histories.formatting import format_count, list_names

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.analysis.checks import run_guarded
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.base import Budget, Deadline
 from hearsay.checker.raft.invariants import FactSource, check_invariants
 from hearsay.checker.raft.ledger import Ledger

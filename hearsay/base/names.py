@@ -1,17 +1,10 @@
-"""The names of nodes and the units of time."""
+"""The types of names that all packages share."""
 
 from __future__ import annotations
 
-from typing import Final, NewType
+from typing import NewType, TypeAlias
 
 NodeId = NewType("NodeId", str)
-Nanos = NewType("Nanos", int)
-"""Nanoseconds on a monotonic clock; in a history, since the start of the run."""
 
-US: Final = 1_000
-MS: Final = 1_000_000
-SECOND: Final = Nanos(1_000_000_000)
-"""One second in nanoseconds. ``US`` and ``MS`` are a microsecond and a millisecond."""
-
-PPM: Final = 1_000_000
-"""One million, the denominator of rates that are given in parts per million."""
+FieldPath: TypeAlias = tuple[str | int, ...]
+"""The path of a field in a document: ``("matrix", 0, "nodes")``."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 
 
 class RunClock:

@@ -19,7 +19,7 @@ from msgspec import structs
 
 from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob, WorkerSettings
 from hearsay.campaign.known_failures import KnownFailure, without_signatures

@@ -20,7 +20,7 @@ from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.nemesis.kinds import FAULT_KINDS, is_default_variant, variants_of, without_variant
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.planning.faults import FAULT_MARGIN_S, parse_fault_time

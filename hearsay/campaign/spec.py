@@ -15,6 +15,7 @@ from msgspec import Struct, defstruct
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.names import FieldPath
 from hearsay.base.seeds import derive_rng
 from hearsay.campaign.choices import choices_for, prepare_task
 from hearsay.campaign.jobs import CampaignBudget
@@ -22,7 +23,6 @@ from hearsay.campaign.known_failures import KnownFailure, read_known_failures
 from hearsay.campaign.sampling import Choices, pairs_in, sample, startup_probes, to_raw_options
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import RANDOM, Task
-from hearsay.histories.validation import FieldPath
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import parse_fault_time
 from hearsay.planning.system_file import load_system

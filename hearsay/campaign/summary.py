@@ -1,4 +1,4 @@
-"""Summarize a campaign: the contents of ``summary.json``, and the verdict of the whole."""
+"""Summarize a campaign: the contents of ``summary.json``, its verdict and its exit code."""
 
 from __future__ import annotations
 
@@ -232,7 +232,7 @@ def summarize(
     canary = results.canary
     table = _table(planned_tasks(tasks, results), results)
     reasons = tuple(_inconclusive_reasons(record, tasks, results, end_reason, table))
-    code = _exit_code(results, reasons)
+    code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
     counts = _verdict_counts(runs)
     return Summary(
@@ -282,8 +282,10 @@ def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]
     ]
 
 
-def _exit_code(results: CampaignResults, reasons: Iterable[InconclusiveReason]) -> ExitCode:
-    """Return the campaign's exit code: the worst of its doubts, and of the runs not tolerated."""
+def _campaign_exit_code(
+    results: CampaignResults, reasons: Iterable[InconclusiveReason]
+) -> ExitCode:
+    """Return the worst exit code of ``reasons``, and of the runs that are not tolerated."""
     codes = [
         EXIT_CODES[result.verdict]
         for result in results.by_task.values()

@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import ProcessId

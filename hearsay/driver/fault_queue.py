@@ -6,7 +6,7 @@ import heapq
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.op import FOREVER
 from hearsay.nemesis.trigger import ChangesFile, Trigger, TriggerEvent
 

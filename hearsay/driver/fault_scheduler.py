@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import UNSET, structs
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.driver.effects import ExpediteUndo, Inject, Undo
 from hearsay.driver.fault_queue import FaultQueue, FaultTime
 from hearsay.driver.options import DriverOptions

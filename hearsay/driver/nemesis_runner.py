@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import replace
 from typing import Final, TypeAlias, assert_never
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
 from hearsay.histories.cluster.event import FaultBegan

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.driver.effects import CloseClient, Dispatch, OpenClient
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from hearsay.base.names import SECOND
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
+from hearsay.base.units import SECOND
 from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_templates
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.target import All, Follower, Leader
 
 _DROP_HEARTBEATS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))

@@ -15,8 +15,8 @@ from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.files import digest_of, read_json, wrap_os_errors, write_atomically
-from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import FOREVER
 from hearsay.live.executor import Watcher

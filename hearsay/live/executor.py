@@ -11,7 +11,8 @@ from typing import Any, Final, Protocol, TypeAlias, assert_never
 from msgspec.structs import replace
 
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
 from hearsay.driver.effects import (

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.driver.driver import Phase
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.base.names import Nanos
 from hearsay.base.tasks import spawn
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, ProxyPort, Up

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from hearsay.base.errors import BadOption
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import UnknownCall

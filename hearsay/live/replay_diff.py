@@ -7,7 +7,7 @@ from itertools import takewhile, zip_longest
 from pathlib import Path
 
 from hearsay.base.files import digest_of
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import read_journal
 from hearsay.live.deterministic import read_machine

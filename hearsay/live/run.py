@@ -17,8 +17,8 @@ from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.names import Nanos
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import Nanos
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.wall_clock import RunClock, pause
 from hearsay.driver.driver import Driver

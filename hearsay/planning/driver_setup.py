@@ -8,7 +8,7 @@ from itertools import pairwise
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_queue import FaultTime

@@ -10,8 +10,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.metrics import AVAILABILITY
 from hearsay.driver.pacing import pace_scale
 from hearsay.nemesis.catalogue import Catalogue

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.inspector import read_traces
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import (
     Completed,
     Event,

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.stats import Counts, Latency, Stats
 from hearsay.histories.columns import OUTCOMES, Columns, Int64s
 from hearsay.histories.history import FaultWindow

@@ -9,7 +9,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace

@@ -14,7 +14,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.observation import LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
 from hearsay.report.wording import printable

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias, TypeVar
 import numpy as np
 
 from hearsay.analysis.messages import CLIENTS, MESSAGE_KINDS, Messages
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency

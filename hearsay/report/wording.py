@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge

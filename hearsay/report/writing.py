@@ -14,7 +14,7 @@ from hearsay.analysis.messages import Messages
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import ReportError
 from hearsay.base.files import wrap_os_errors, write_atomically
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.outages import STALLS
 from hearsay.checker.verdict import Anomaly, Invalid

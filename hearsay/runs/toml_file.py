@@ -10,8 +10,9 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
-from hearsay.histories.validation import FieldPath, parse_validation_error
-from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
+from hearsay.base.names import FieldPath
+from hearsay.base.toml_lines import MalformedToml, line_of, parse
+from hearsay.histories.validation import parse_validation_error
 
 Value = TypeVar("Value")
 

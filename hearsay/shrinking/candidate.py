@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import (

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec import structs
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.conditions import CrashMoment

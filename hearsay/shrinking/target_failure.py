@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.names import MS, Nanos
 from hearsay.base.spelling import not_one_of
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.signature import by_signature, signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note

@@ -11,7 +11,7 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import Struct
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.base.wall_clock import pause, utc_now
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (

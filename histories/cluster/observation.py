@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 
 
 class _Observation(Struct, frozen=True, array_like=True):

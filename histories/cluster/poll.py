@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from msgspec import Struct, field
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""

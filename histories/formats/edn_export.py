@@ -20,7 +20,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, LeftOut, unknown_field

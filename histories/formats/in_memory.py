@@ -19,7 +19,7 @@ from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Ok, Txn, function_of, is_valid_answer_count
 from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.formats.assembly import Assembled, assemble

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, cast
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.histories.formats.edn import parse_values
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.jepsen import NEMESIS

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.formats.codecs.base import to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.times import Times

@@ -6,7 +6,7 @@ import re
 from datetime import UTC, datetime
 from typing import Final
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 
 _NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?")
 _DATE: Final = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:[.,](\d+))? ?(Z|[+-][\d:]+)?")

@@ -24,7 +24,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from typing import Final
 
-from hearsay.base.names import MS, PPM, SECOND
+from hearsay.base.units import MS, PPM, SECOND
 from hearsay.nemesis.clocks.leased_time import TIMESPEC, ClockReading, LeasedTime
 from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap

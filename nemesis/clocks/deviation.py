@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import assert_never
 
-from hearsay.base.names import PPM
+from hearsay.base.units import PPM
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 
 

@@ -25,7 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hearsay.base.names import MS, SECOND
+from hearsay.base.units import MS, SECOND
 from hearsay.base.wall_clock import clock_offset_ns, monotonic_ns
 from hearsay.nemesis.clocks.deviation import Deviation
 from hearsay.nemesis.clocks.vdso import (

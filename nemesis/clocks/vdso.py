@@ -17,7 +17,7 @@ import struct
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hearsay.base.names import PPM
+from hearsay.base.units import PPM
 from hearsay.nemesis.supervisor.elf import sections, segments, string_at
 from hearsay.system_under_test.processes.linux import TRUE_TIME_MAGIC
 

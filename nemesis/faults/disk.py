@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.nemesis import conditions
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.controls import Capability, Controls

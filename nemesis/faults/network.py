@@ -14,7 +14,8 @@ from typing import ClassVar, Final, TypeAlias
 from msgspec.structs import asdict
 
 from hearsay.base.errors import BadField
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.controls import Controls

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias, assert_never
 from msgspec import Struct
 
 from hearsay.base.errors import BadField
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 
 DELAY_MAX_NS: Final = Nanos(500 * MS)
 UNAVAILABLE: Final = 14

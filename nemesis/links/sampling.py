@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple, TypeAlias, assert_never
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.links.conditions import (
     DELAY_MAX_NS,
     CallCondition,

@@ -13,7 +13,8 @@ from contextlib import asynccontextmanager, suppress
 from io import BytesIO
 from typing import Final, NamedTuple
 
-from hearsay.base.names import MS, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS
 from hearsay.base.wall_clock import RunClock
 from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Handler, Hold

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
 from hearsay.base.mounts import mounts_of, translate_path
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.system_under_test.processes.syscalls import native_architecture
 from hearsay.system_under_test.processes.users import read_as_owner
 

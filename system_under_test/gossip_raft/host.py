@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final, assert_never
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, Stopped, ViolationCode
 from hearsay.system_under_test.gossip_raft.core.messages import ClientRequest, Message, Unavailable
 from hearsay.system_under_test.gossip_raft.core.node import Node

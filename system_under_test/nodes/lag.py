@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.cluster.poll import StatusPoll
 

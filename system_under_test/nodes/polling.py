@@ -16,8 +16,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Protocol, TypeAlias, TypeVar
 
-from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserException, defined_at, user_error_in
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.answers import check_answers
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write

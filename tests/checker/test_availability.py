@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 from msgspec.structs import replace
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.availability import AvailabilityLimits, check_availability
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid

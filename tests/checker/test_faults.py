@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.fault_outcomes import check_faults
 from hearsay.checker.verdict import Inconclusive, Valid

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 import pytest
 from msgspec.structs import replace
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.outages import check_stalls, impact_of, stalls_of
 from hearsay.checker.signature import signatures
 from hearsay.checker.stats import outages_by_service

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.stats import Counts, TimeSpan, peak_concurrency, stats

@@ -10,7 +10,8 @@ from typing import Final, Protocol
 
 from msgspec import structs
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.describe import entry as describe_entry

@@ -27,8 +27,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import Command, Entry, LogIndex, Session, Term
+from tests.directed.env import Heard, InteractionEnv
 from tests.directed.transcript import Stanza, parse
-from tests.directed.world import Heard, InteractionEnv
 
 LINEARIZABILITY = "linearizability"
 CLAIM = "claim"

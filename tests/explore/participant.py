@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig

@@ -13,7 +13,7 @@ from dataclasses import fields
 from typing import Final, assert_never
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
 from hearsay.system_under_test.gossip_raft.core.state import Role
 from tests.directed import describe

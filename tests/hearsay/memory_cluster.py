@@ -22,8 +22,8 @@ from hearsay.analysis.check_spec import CONDITIONS
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.stored_run import checks_of
 from hearsay.base.errors import BadInput
-from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import (

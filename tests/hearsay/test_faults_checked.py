@@ -7,7 +7,7 @@ from pathlib import Path
 from hearsay import check
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import (
     Append,
     CompareAndSet,

@@ -6,7 +6,7 @@ import tracemalloc
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import (
     Call,
     CompareAndSet,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from hearsay.analysis.checks import run_checker
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import CompareAndSet, Ok, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,

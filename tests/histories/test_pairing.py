@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import Data, HistoryEntry

@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay import Model, check
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.answers import check_answers
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Inconclusive

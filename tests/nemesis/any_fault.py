@@ -11,7 +11,8 @@ from typing import Final, get_args
 
 from hypothesis import strategies as st
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.conditions import SIMULATED_MOMENTS
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe

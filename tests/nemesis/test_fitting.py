@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.fault import Fault

@@ -4,7 +4,8 @@ import random
 
 import pytest
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.controls import Controls

@@ -15,7 +15,8 @@ from typing import Any
 import pytest
 
 from hearsay import Client, Controlled, Evidence, Node, Reconfigurable, Replicated, System, fault
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import operator

@@ -14,8 +14,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from hearsay import Node, Reconfigurable
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError

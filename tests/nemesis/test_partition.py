@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.errors import ImpossibleShape

@@ -7,14 +7,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hearsay.base.names import SECOND, Nanos
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
+from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll, kind_of
 from hearsay.nemesis.faults.network import Isolate, MajoritiesRing
 from hearsay.nemesis.faults.process import Kill, Pause, Terminate
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, is_default_variant, templates_of, variants_of
 from hearsay.nemesis.plan import FaultTiming, plan
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.target import All, Leader, Named
 from tests.fake_system import node_names
 

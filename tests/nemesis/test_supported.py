@@ -10,10 +10,9 @@ import pytest
 
 from hearsay import Files, Node, System, fault
 from hearsay.base.errors import BadInput
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.nemesis import schedule, supported, toml_schedule
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.fault import kind_of
@@ -22,6 +21,7 @@ from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import faults_of
 from hearsay.nemesis.plan import plan
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.supported import Mechanism, catalogue_of
 from hearsay.nemesis.target import AnyNode, Leader, Role
 from hearsay.planning.faults import describe_omitted_faults

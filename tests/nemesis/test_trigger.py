@@ -8,9 +8,10 @@ from itertools import pairwise
 
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis import schedule, toml_schedule
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE, Catalogue
+from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule, NoTarget
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.base import ClusterView
@@ -19,6 +20,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import TimedFault, check_against_cluster
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.target import Named, TriggerNode
 from hearsay.nemesis.trigger import (
     BecomesLeader,

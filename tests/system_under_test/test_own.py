@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.driver.effects import WriteEvent
 from hearsay.histories.call import Failed, Indeterminate
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.nemesis.catalogue import SIMULATOR_CATALOGUE
+from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions

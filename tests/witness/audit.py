@@ -11,7 +11,7 @@ from typing import assert_never
 import msgspec
 
 import hearsay
-from hearsay.base.names import MS, SECOND
+from hearsay.base.units import MS, SECOND
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.journal import read_journal
 from tests.witness.node import Entry

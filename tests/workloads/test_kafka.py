@@ -10,7 +10,7 @@ from itertools import count
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.verdict import Invalid, Valid

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Acquire, Call, Failed, Ok, Outcome, Release

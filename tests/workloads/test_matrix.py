@@ -13,7 +13,7 @@ import pytest
 
 from hearsay import check
 from hearsay.analysis.checks import run_checker
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause

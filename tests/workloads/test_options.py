@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.histories.call import Call, CompareAndSet, Increment, Ok, Read, Txn, Write
 from hearsay.lab.cluster.client_policy import policy_of
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from hearsay.analysis.checks import run_checker
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.stable_latency import stable_latencies
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine

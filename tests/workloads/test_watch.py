@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Outcome, Poll, Scalar, Send, Txn

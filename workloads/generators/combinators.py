@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import assert_never
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Ok
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import (

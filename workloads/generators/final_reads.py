@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Ok, Poll, Txn
 from hearsay.histories.op import FOREVER
 from hearsay.workloads.generators.base import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import StockCall
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.workloads.generators.base import (

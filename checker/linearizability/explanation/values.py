@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.dependencies import SourceIndex
 from hearsay.checker.linearizability.explanation.phrases import (

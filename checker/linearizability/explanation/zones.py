@@ -13,7 +13,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.model import ValueModel
 from hearsay.histories.call import Failed, Ok
 from hearsay.histories.op import Op, answer_of

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.queues import Queue, QueueState
 from hearsay.checker.models.sequences import AppendList, ListState

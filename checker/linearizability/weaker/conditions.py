@@ -7,7 +7,7 @@ from enum import Enum
 from functools import partial
 from typing import Any, ClassVar, assert_never
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import CheckerError

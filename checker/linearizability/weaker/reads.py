@@ -13,7 +13,7 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import count_observations
 from hearsay.checker.model import ValueModel, by_object, object_key
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude

@@ -19,7 +19,6 @@ from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
 from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.classes import (
     CAUSAL_VIOLATION,
@@ -46,6 +45,7 @@ from hearsay.checker.transactions.cycles.graph import (
     is_of_kinds,
     strong_components,
 )
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.histories.columns import Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5

@@ -9,8 +9,8 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import WW_INFERRED
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 
 Bools = NDArray[np.bool_]

@@ -9,9 +9,9 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.graph import Graph
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.txn_columns import OK, WRITE, TxnColumns
 

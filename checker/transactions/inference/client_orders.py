@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, densify, estimate_steps
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 
 
 def with_client_orders(inferred: Inferred) -> Graph:

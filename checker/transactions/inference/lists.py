@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import RW, WW
 from hearsay.checker.transactions.inference.base import (
     Edges,
@@ -21,6 +20,7 @@ from hearsay.checker.transactions.inference.base import (
     index_writes,
     link_fan_outs,
 )
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.histories.columns import Int32s
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
 

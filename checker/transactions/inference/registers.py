@@ -15,7 +15,6 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import RW, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.graph import Bools, strong_components
 from hearsay.checker.transactions.inference.base import (
@@ -30,6 +29,7 @@ from hearsay.checker.transactions.inference.base import (
     index_writes,
     link_fan_outs,
 )
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.columns import Int32s, UInt8s
 from hearsay.histories.op import FOREVER

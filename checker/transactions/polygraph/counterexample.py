@@ -9,18 +9,19 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget, Deadline, no_deadline
+from hearsay.checker.base import Budget
 from hearsay.checker.transactions.anomalies import Finding, title_of
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import RW, WR
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, estimate_steps
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver
 from hearsay.checker.transactions.polygraph.explain import ProofBuilder
 from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, TransactionRefuter
+from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink_txns
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
 from hearsay.histories.formatting import join_names
@@ -33,16 +34,8 @@ This is not a limit. It only estimates the work, to decide whether compiled code
 time than it takes to load.
 """
 
-_READABLE_TXNS_MAX: Final = 6
-"""A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
 _PROOF_TXNS_MAX: Final = 200
 """If the time sufficed only to shrink the evidence to more transactions, no proof is written."""
-_PRIME: Final = 1009
-_SHUFFLE_FACTORS: Final = (541, 547, 557, 563)
-"""Multipliers that shuffle the transactions when the search for a counterexample is retried.
-
-Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.
-"""
 
 Infer = Callable[[TxnColumns], Inferred]
 
@@ -107,7 +100,7 @@ def explain_no_order(
         rows = shrink_txns(
             refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
         )
-    rows = rows or _minimal_subset(range(txns), fails, budget.deadline)
+    rows = rows or minimal_subset(range(txns), fails, budget.deadline)
     if model in FORBIDDEN_ANOMALY:
         search = solver_for(part(rows)).case_search(model)
         search.answer()
@@ -181,59 +174,3 @@ def _with_original_rows(
         tuple(replace(step, src=rows[step.src], dst=rows[step.dst]) for step in cycle)
         for cycle in cycles
     )
-
-
-def shrink_txns(
-    window: range,
-    txns: int,
-    fails: Callable[[tuple[int, ...]], bool],
-    deadline: Deadline = no_deadline,
-) -> tuple[int, ...]:
-    """Return a small set of transactions for which ``fails`` is true.
-
-    Transactions are numbered from 0 to ``txns - 1``. First shrink the set ``window``. If more than
-    ``_READABLE_TXNS_MAX`` transactions remain, try again from a range twice as wide. Those tries
-    use several shuffled orders, because the order affects how far a set shrinks.
-    """
-    rows = min(
-        (_minimal_subset(candidates, fails, deadline) for candidates in (window, window[::-1])),
-        key=len,
-    )
-    if len(rows) <= _READABLE_TXNS_MAX:
-        return rows
-    margin = len(window) // 2
-    wide = range(max(0, window[0] - margin), min(txns, window[-1] + 1 + margin))
-    orders = (
-        sorted(wide, key=lambda row: (row * factor % _PRIME, row)) for factor in _SHUFFLE_FACTORS
-    )
-    return min(
-        (rows, *(_minimal_subset(candidates, fails, deadline) for candidates in orders)), key=len
-    )
-
-
-def _minimal_subset(
-    candidates: Sequence[int], fails: Callable[[tuple[int, ...]], bool], deadline: Deadline
-) -> tuple[int, ...]:
-    """Return a failing subset of the candidates that stops failing if any one member is removed.
-
-    Every superset of a failing set must fail too. Each round
-    finds one member: it bisects for the shortest prefix of ``candidates`` that fails together with
-    the members so far, and takes that prefix's last element. The next round searches the rest of
-    the prefix in reverse, because members usually lie close together. At the ``deadline``, all
-    candidates that are left become members.
-
-    Cost: O(log n) calls of ``fails`` for each member.
-    """
-    needed: list[int] = []
-    while candidates and not fails(tuple(sorted(needed))):
-        if deadline():
-            return tuple(sorted((*candidates, *needed)))
-        low = 0
-        high = len(candidates)
-        while high - low > 1 and not deadline():
-            middle = (low + high) // 2
-            part = tuple(sorted((*candidates[:middle], *needed)))
-            low, high = (low, middle) if fails(part) else (middle, high)
-        needed.append(candidates[high - 1])
-        candidates = candidates[: high - 1][::-1]
-    return tuple(sorted(needed))

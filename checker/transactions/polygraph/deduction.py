@@ -13,8 +13,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency, strong_components
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 

@@ -8,9 +8,9 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Deadline, no_deadline
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
 from hearsay.checker.transactions.polygraph.deduction_jit import (
     ORDER_ALL,

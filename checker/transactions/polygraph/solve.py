@@ -16,8 +16,8 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.cycles.graph import adjacency
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.cdcl import CdclSolver
 from hearsay.checker.transactions.polygraph.deduction import (
     bytes_to_deduce,

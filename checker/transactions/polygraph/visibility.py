@@ -20,10 +20,10 @@ from typing import Any, Final
 import numpy as np
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.backend import jit_functions
 from hearsay.checker.transactions.common_jit import PROCESS, WR
 from hearsay.checker.transactions.cycles.graph import Graph, adjacency
 from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.causal_order import (
     Pairs,
     ReachabilityMatrix,

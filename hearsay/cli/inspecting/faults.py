@@ -10,7 +10,8 @@ from typing import Any, Final
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.cli.terminal import print_columns, print_text
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import (

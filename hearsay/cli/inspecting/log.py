@@ -15,8 +15,8 @@ from rich.text import Text
 from hearsay.analysis.inspector import read_traces
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import MS
 from hearsay.base.spelling import not_one_of
+from hearsay.base.units import MS
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.inspecting.source import read_source

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.errors import BadOption
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op

@@ -10,8 +10,8 @@ from typing import Any, Final, TypeAlias
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.loading import is_import_path
-from hearsay.base.names import SECOND, Nanos
 from hearsay.base.spelling import not_one_of
+from hearsay.base.units import SECOND, Nanos
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.histories.call import Call
 from hearsay.histories.op import ProcessId

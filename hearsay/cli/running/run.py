@@ -14,7 +14,7 @@ from typing import Any
 from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.cli.check_progress import show_progress
 from hearsay.cli.inspecting.explain import open_in_browser, summary_of
 from hearsay.cli.inspecting.runs import warn_if_large

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     ClientPolicy,

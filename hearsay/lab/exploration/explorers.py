@@ -9,9 +9,9 @@ from typing import Final, TypeAlias
 from msgspec import structs
 
 from hearsay.base.errors import BadOption
-from hearsay.base.names import MS
 from hearsay.base.seeds import derive_rng
 from hearsay.base.spelling import not_one_of
+from hearsay.base.units import MS
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import Plan
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE

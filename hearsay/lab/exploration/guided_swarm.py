@@ -14,7 +14,7 @@ from typing import Final, TypeAlias
 
 from msgspec import structs
 
-from hearsay.base.names import MS, PPM, SECOND
+from hearsay.base.units import MS, PPM, SECOND
 from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, sample_setting
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.runs.options import RunOptions

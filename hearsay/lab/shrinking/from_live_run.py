@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning

@@ -20,7 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin, shrink_greedily
 from hearsay.checker.signature import Signature, by_signature

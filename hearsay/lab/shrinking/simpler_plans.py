@@ -11,7 +11,7 @@ from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base import names
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import Txn
 from hearsay.lab.simulated.run import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hearsay.base.names import PPM, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import PPM, Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     Lost,

@@ -7,7 +7,8 @@ from enum import Enum
 from typing import Final
 
 from hearsay.base.errors import BadField
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 
 ELECTION_TIMEOUT_MIN: Final = Nanos(1_000_000_000)
 ELECTION_TIMEOUT_MAX: Final = Nanos(2_000_000_000)

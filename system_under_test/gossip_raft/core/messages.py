@@ -14,7 +14,8 @@ from typing import Final, TypeAlias, get_args
 
 from msgspec import Struct
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.types import (
     NOTHING_COMPACTED,
     ORIGIN,

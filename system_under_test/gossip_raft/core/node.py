@@ -5,7 +5,8 @@ from __future__ import annotations
 import random
 from typing import assert_never
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import (
     UNSTAMPED,
     Applied,

@@ -16,7 +16,8 @@ import random
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.client_rules import ClientRules
 from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import structs
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     Lost,

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.processes.linux import true_monotonic_ns
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from hearsay.base.names import MS, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AdminRequest,
     Body,

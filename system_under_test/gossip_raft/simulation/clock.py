@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import ClockCondition, Strobing
 from hearsay.system_under_test.gossip_raft.simulation.faulty_clock import FaultyClock
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler, Timer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, assert_never
 
-from hearsay.base.names import PPM, Nanos
+from hearsay.base.units import PPM, Nanos
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 
 

@@ -10,7 +10,8 @@ from typing import Final, Protocol
 
 import msgspec
 
-from hearsay.base.names import MS, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping, RpcFault, RpcFaultKind

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, assert_never
 
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.nemesis.links.conditions import (
     Condition,
     ConnectionCut,

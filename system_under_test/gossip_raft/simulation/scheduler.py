@@ -10,7 +10,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final, TypeAlias
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 
 Callback: TypeAlias = Callable[[Any], None]
 

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
-from hearsay.base.names import MS, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (

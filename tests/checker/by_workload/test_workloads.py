@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker

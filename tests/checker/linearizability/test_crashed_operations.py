@@ -7,7 +7,7 @@ import random
 import pytest
 
 from benchmarks.object_histories import Case, Fault, object_history
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import SuspectedViolations, record_polls

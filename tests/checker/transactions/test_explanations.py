@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.checker.transactions.polygraph.counterexample import shrink_txns
+from hearsay.checker.transactions.polygraph.shrink import shrink_txns
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation_parser import parse_history
 

@@ -9,7 +9,7 @@ from itertools import permutations
 import pytest
 
 from hearsay.analysis.checks import run_checker
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Invalid, Valid, Verdict

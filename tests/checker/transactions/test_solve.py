@@ -12,7 +12,7 @@ import pytest
 from msgspec import structs
 
 from benchmarks.transactions import skewed
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, no_deadline
 from hearsay.checker.transactions.check import check, columns_of
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME

@@ -13,7 +13,7 @@ from hearsay.analysis.diagnosis import (
     diagnose_by_messages,
     lost_addition,
 )
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.linearizability.check import check

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import Failed, Ok, Write
 from hearsay.histories.cluster.event import Completed, Event, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
 from hearsay.checker.anomalies import headline_of, rule_broken_by

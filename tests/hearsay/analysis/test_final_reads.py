@@ -9,7 +9,7 @@ import pytest
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.analysis.checks import run_checker
 from hearsay.analysis.requested_checkers import checkers_of
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.call import Ok

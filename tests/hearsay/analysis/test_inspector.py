@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.journal import JournalWriter

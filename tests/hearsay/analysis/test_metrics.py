@@ -12,7 +12,7 @@ import pytest
 import hearsay
 from hearsay import BadInput, History, Metric, Workload
 from hearsay.analysis.metrics import metrics_of
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.metrics import MetricLimit, check_limits
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Indeterminate, Ok, Read, Write

@@ -11,7 +11,7 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.campaign.spec import Spec, choices_of, read_spec, tasks_of
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.op import ProcessId

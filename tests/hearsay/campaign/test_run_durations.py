@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.errors import BadOption
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.campaign.run_durations import durations_for
 from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.campaign.task import Task

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay import RunResult
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.campaign.job_runner import verdict_in_campaign
 from hearsay.campaign.records import EXIT_CODES, NO_EFFECT
 from hearsay.checker.causes import Cause

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Ok, Write
 from hearsay.histories.cluster.event import FaultBegan, Settled
 from hearsay.histories.history import History

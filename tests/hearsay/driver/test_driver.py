@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import MS, SECOND, Nanos
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.driver.effects import (

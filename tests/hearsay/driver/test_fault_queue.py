@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.driver.effects import Effect, ExpediteUndo, Inject, Undo
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Read

@@ -12,7 +12,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_queue import FaultTime

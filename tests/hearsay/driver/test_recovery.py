@@ -8,7 +8,7 @@ from itertools import chain, cycle, repeat
 
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.signature import signatures

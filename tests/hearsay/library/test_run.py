@@ -13,7 +13,7 @@ import pytest
 
 import hearsay
 from hearsay import BadInput
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.library import run as library
 from hearsay.library.progress import CheckProgress
 from hearsay.nemesis.faults.process import Kill

@@ -15,7 +15,7 @@ import pytest
 
 import hearsay
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid

@@ -12,7 +12,8 @@ from typing import Any, cast
 import pytest
 
 from hearsay import Settling
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import SETTLE_MARGIN, Driver
 from hearsay.driver.fault_queue import FaultTime

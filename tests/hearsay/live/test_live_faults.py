@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, deadline_after, monotonic_ns
 from hearsay.histories.call import Write
 from hearsay.histories.journal import read_trace

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from hearsay import Node, Replicated
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Up
 from hearsay.histories.journal import read_observations
 from hearsay.histories.op import FOREVER

@@ -10,7 +10,7 @@ import pytest
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.analysis.checks import run_checks
 from hearsay.analysis.harness_stalls import check_discounting_stalls
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict

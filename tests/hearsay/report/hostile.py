@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from hearsay.analysis.messages import Arrow, Messages
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write

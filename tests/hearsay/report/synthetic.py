@@ -7,7 +7,7 @@ from random import Random
 from typing import Final
 
 from hearsay.analysis.messages import NO_MESSAGES, Arrow, Messages
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.stats import Counts, stats
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import FaultWindow, History

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.observation import LogSize
 from hearsay.histories.op import FOREVER
 from hearsay.report.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs

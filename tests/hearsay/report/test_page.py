@@ -14,7 +14,7 @@ from html.parser import HTMLParser
 import pytest
 
 from hearsay.base.errors import ReportError
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid

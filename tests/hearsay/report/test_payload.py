@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.raft.timeline import Boot, ProcessExit
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict

@@ -18,7 +18,7 @@ import hearsay
 from hearsay import Anomaly, Call, History, Ok, Op, Read, Workload, Write, option
 from hearsay.analysis.checks import run_checker, run_checks
 from hearsay.base.errors import BadInput
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker import function_checker
 from hearsay.checker.base import Budget

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.base.names import SECOND, Nanos
-from hearsay.base.names import Nanos as JournalTime
+from hearsay.base.units import SECOND, Nanos
+from hearsay.base.units import Nanos as JournalTime
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.schedule import TimedFault

@@ -12,7 +12,7 @@ import httpx
 import pytest
 from starlette.applications import Starlette
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Invoked, Note

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
 from hearsay.nemesis.clocks import deadlines, leased_time
 from hearsay.nemesis.clocks.clocks import NodeClock

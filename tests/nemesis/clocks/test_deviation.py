@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.clocks.deviation import Deviation
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed, Strobing
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.evidence import Evidence

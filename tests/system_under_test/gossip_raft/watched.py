@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, TypeVar
 
-from hearsay.base.names import MS, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.system_under_test.gossip_raft.core.messages import Body, Message, PutEntries

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.system_under_test.nodes.lag import LagTracker
 

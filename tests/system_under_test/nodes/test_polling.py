@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from hearsay import LogEntry, Node, Replicated, Status
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.poll import LogPoll, NodePoll, StatusPoll

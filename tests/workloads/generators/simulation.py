@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeAlias, assert_never
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId

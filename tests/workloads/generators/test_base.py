@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS

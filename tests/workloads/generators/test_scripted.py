@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.op import FOREVER, ProcessId

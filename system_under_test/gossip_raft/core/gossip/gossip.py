@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
 from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.gossip.peer_versions import PeerVersions

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 
 
 class RttEstimator:

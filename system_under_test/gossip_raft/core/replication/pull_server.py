@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
     PulledEntries,

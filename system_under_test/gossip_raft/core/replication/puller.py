@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.config import ReplicationShape
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec import structs
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands, count_operations
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
     Owner,
     RecoveredLog,

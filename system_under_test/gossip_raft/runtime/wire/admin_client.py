@@ -7,7 +7,8 @@ import itertools
 from collections.abc import Mapping
 from typing import Final, Self
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AdminRequest,
     Body,

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
     NotLeader,

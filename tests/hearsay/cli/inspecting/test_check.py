@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.analysis.checks import run_checker
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import Indeterminate, Ok, Outcome, Read, Write

@@ -7,7 +7,7 @@ import io
 import pytest
 from rich.console import Console
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.driver.driver import Phase
 from hearsay.histories.op import FOREVER

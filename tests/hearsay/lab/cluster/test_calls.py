@@ -11,7 +11,7 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Condition, Lossy, RpcFault, RpcFaultKind
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 import pytest
 from msgspec import structs
 
-from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.cluster.event import Settled, Wait

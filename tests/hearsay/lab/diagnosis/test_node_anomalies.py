@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from hearsay.analysis.fault_context import describe_active_faults
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.trace import (

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import PPM, Nanos
+from hearsay.base.units import PPM, Nanos
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX

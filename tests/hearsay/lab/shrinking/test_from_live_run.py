@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import Invoked, JournalHeader
 from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans

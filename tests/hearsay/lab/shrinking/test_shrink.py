@@ -10,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import CompareAndSet, Read, Write

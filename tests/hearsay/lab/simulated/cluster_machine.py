@@ -7,8 +7,9 @@ from typing import ClassVar, Final
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.monitor import RaftMonitor
 from hearsay.checker.verdict import Invalid

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from hashlib import blake2b
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import SimulationResult, simulate

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from hearsay.base.names import SECOND
+from hearsay.base.units import SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import JournalHeader

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.lab.simulated.guarantees import ELECTION_ROUNDS_MIN, guarantees_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.analysis.requested_checkers import checkers_of
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.answers import MalformedAnswer, check_answers
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, combine

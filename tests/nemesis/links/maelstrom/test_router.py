@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.cluster.messages import MessageWriter, read_counts, read_messages
 from hearsay.nemesis.conditions import CLIENTS, Link

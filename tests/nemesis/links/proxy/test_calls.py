@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.links.conditions import Cut, Lossy, RpcFault, RpcFaultKind
 from tests.nemesis.links.proxy.calls import BACK, THERE, callee
 

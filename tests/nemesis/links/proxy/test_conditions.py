@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import asdict
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.evidence import NO_TRAFFIC
 from hearsay.nemesis.links.conditions import (
     Condition,

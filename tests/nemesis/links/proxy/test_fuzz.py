@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
     Condition,

@@ -9,7 +9,8 @@ from itertools import permutations
 
 import pytest
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut, Slow

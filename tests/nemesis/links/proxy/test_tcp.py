@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import Cut, Slow

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links import layer

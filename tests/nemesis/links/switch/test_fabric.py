@@ -7,7 +7,7 @@ import random
 import pytest
 from msgspec.structs import asdict
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import (

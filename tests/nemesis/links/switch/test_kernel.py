@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import (
     ConnectionCut,

@@ -8,7 +8,8 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,

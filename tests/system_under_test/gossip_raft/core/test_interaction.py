@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.directed.env import InteractionEnv
 from tests.directed.transcript import replay
-from tests.directed.world import InteractionEnv
 from tests.golden_files import GoldenFiles
 
 GOLDEN = sorted((Path(__file__).parents[3] / "golden").glob("*.txt"))

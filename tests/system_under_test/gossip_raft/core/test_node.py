@@ -11,7 +11,8 @@ import random
 import pytest
 from msgspec import structs
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import UNSTAMPED, PositionSent, VoteSent
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import NON_MEMBERS_MAX

@@ -11,7 +11,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import Booted, NodeEvent, Stopped
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.trace import SnapshotInstalled
 from hearsay.system_under_test.gossip_raft.core.client_session import (

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.names import SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND, Nanos
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallTimedOut,
     Execute,

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from hypothesis import strategies as st
 
-from hearsay.base.names import MS
+from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, ClusterOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise

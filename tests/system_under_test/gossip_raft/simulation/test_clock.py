@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from hearsay.base.names import SECOND, Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
 from hearsay.system_under_test.gossip_raft.simulation.clock import NodeTimer, SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler

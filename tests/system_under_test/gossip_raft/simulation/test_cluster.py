@@ -8,7 +8,8 @@ from types import MappingProxyType
 
 import pytest
 
-from hearsay.base.names import SECOND, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership

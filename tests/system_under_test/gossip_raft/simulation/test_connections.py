@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from hearsay.base.names import MS, SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import (
     ConnectionLimit,

@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from hearsay.base.names import MS, SECOND, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import Fault, kind_of

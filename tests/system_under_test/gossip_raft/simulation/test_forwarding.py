@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallOutcome,

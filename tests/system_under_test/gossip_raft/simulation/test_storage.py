@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from hearsay.base.names import SECOND, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import random
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.rules import Rules

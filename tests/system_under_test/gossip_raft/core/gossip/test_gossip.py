@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Heartbeat,
     PullEntries,

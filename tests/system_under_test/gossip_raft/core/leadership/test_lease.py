@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from hearsay.base.names import MS, PPM, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, PPM, Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,

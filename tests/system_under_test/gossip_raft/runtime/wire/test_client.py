@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 from msgspec import structs
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,

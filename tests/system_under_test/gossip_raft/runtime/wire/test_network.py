@@ -11,7 +11,8 @@ import pytest
 import pytest_asyncio
 from msgspec import structs
 
-from hearsay.base.names import Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer

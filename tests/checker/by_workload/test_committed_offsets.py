@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.base.names import Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict

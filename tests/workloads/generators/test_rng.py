@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from hearsay.base.names import MS, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.histories.call import Call, Failed, Outcome
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Generator

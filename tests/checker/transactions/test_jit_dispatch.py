@@ -9,8 +9,8 @@ import pytest
 
 from hearsay.base import jit
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions import backend
 from hearsay.checker.transactions import check as checking
+from hearsay.checker.transactions import jit_dispatch
 from hearsay.checker.transactions.cycles import graph
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
@@ -31,10 +31,10 @@ def test_compiled_and_plain_jit_functions_check_alike(
         shape = Shape(txns=60, processes=6, keys=5, lists=lists, unknown=0.1)
         ops = run(database, random.Random(seed), shape).ops
         columns = to_txn_columns(ops, lists=lists)
-        monkeypatch.setattr(backend, "COMPILE_STEPS_MIN", 1 << 60)
-        backend._compiled.cache_clear()
+        monkeypatch.setattr(jit_dispatch, "COMPILE_STEPS_MIN", 1 << 60)
+        jit_dispatch._compiled.cache_clear()
         plain = checking.analyze(columns, workload, ORDER_SPECS, Budget())
-        monkeypatch.setattr(backend, "COMPILE_STEPS_MIN", 0)
+        monkeypatch.setattr(jit_dispatch, "COMPILE_STEPS_MIN", 0)
         compiled = checking.analyze(columns, workload, ORDER_SPECS, Budget())
         assert plain.findings == compiled.findings
         assert plain.ruled_out == compiled.ruled_out

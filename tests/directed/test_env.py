@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.directed.env import InteractionEnv
 from tests.directed.transcript import (
     Stanza,
     TranscriptError,
     parse,
     replay,
 )
-from tests.directed.world import InteractionEnv
 
 
 def played(script: str) -> InteractionEnv:

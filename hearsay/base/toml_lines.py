@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from math import isfinite
 from typing import Any, Final
 
-from hearsay.histories.validation import FieldPath
+from hearsay.base.names import FieldPath
 
 NUMBER_MAX: Final = 2**63 - 1
 

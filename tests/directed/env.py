@@ -47,7 +47,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Final
 
-from hearsay.base.names import MS, Nanos, NodeId
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.describe import entry as describe_entry
 from hearsay.system_under_test.gossip_raft.core.describe import membership as describe_membership
