@@ -91,14 +91,14 @@ class System:
         del process, contact
         return Client(self._error)
 
-    def excuse(self, *nodes: NodeId) -> str:
+    def harness_interference(self, *nodes: NodeId) -> str:
         del nodes
         return ""
 
-    def overload(self) -> str:
+    def overload_reason(self) -> str:
         return ""
 
-    async def unreachable(self) -> str | None:
+    async def probe_connectivity(self) -> str | None:
         return None
 
     async def settle(self, seconds: float) -> Settling:

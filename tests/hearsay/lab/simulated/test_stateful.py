@@ -26,9 +26,9 @@ FAULT_FREE: Final = ClusterOptions(
 
 
 class AnyCluster(ClusterMachine):
-    @initialize(world=cluster_options(), seed=st.integers(0, 2**16))
-    def begin(self, cluster_options: ClusterOptions, seed: int) -> None:
-        self._begin(cluster_options, seed)
+    @initialize(options=cluster_options(), seed=st.integers(0, 2**16))
+    def begin(self, options: ClusterOptions, seed: int) -> None:
+        self._begin(options, seed)
 
     @rule(fault=faults(NAMED), seed=st.integers(0, 2**16))
     def inject_fault(self, fault: Fault, seed: int) -> None:
