@@ -25,7 +25,8 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
 from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.simulated.checks import trace_checks
-from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 LEVELS: Final = ("clients", "status", "log", "events")

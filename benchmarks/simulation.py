@@ -19,7 +19,8 @@ from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions

@@ -19,16 +19,10 @@ from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, re
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.failover import check_failover, check_leader_named
+from hearsay.checker.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics import Metric
-from hearsay.checker.outages import (
-    STALLS,
-    Impact,
-    check_stalls,
-    impact_of,
-    no_failover_warning,
-    stalls_of,
-)
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
+from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
 from hearsay.histories.cluster.messages import read_counts

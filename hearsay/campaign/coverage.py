@@ -13,7 +13,7 @@ from hearsay.campaign.records import (
 from hearsay.campaign.sampling import FAULTS, NO_FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.task import Task
-from hearsay.checker.outages import Impact
+from hearsay.checker.impact import Impact
 from hearsay.nemesis.kinds import is_default_variant, without_variant
 
 

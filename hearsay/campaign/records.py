@@ -30,7 +30,7 @@ from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
-from hearsay.checker.outages import Impact
+from hearsay.checker.impact import Impact
 
 SCHEMA_VERSION: Final = 2
 

@@ -32,7 +32,7 @@ from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.failover import FailoverAttempt, explain_missing_failover
-from hearsay.checker.outages import Impact
+from hearsay.checker.impact import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.formatting import format_count
 from hearsay.runs.options import RunOptions

@@ -9,8 +9,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from hearsay.campaign.sampling import SETTING_PREFIX
-from hearsay.planning.defaults import command_for
 from hearsay.planning.faults import options_for_schedule
+from hearsay.planning.repeat_command import command_for
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions, as_arguments, option_strings

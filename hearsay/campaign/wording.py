@@ -7,7 +7,7 @@ from typing import assert_never
 
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
-from hearsay.checker.outages import no_failover_warning
+from hearsay.checker.impact import no_failover_warning
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.formatting import format_count
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.checker.outages import describe_longest
+from hearsay.checker.impact import describe_longest
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import outages_by_service, stats
 from hearsay.checker.verdict import Invalid, Valid

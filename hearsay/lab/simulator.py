@@ -24,7 +24,9 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     store_regression,
 )
-from hearsay.lab.simulated.run import Plan, can_simulate, mutant_of, simulate
+from hearsay.lab.simulated.mutants import can_simulate, mutant_of
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.library.progress import CHECK_SECONDS
 from hearsay.library.run_result import RunResult

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Self
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.checker.base import Budget
+from hearsay.checker.impact import Impact
 from hearsay.checker.metrics import LIMIT_EXCEEDED
-from hearsay.checker.outages import Impact
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan

@@ -31,8 +31,9 @@ from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
-from hearsay.planning.driver_setup import actual_schedule, journal_header, make_driver
+from hearsay.planning.driver_setup import actual_schedule, make_driver
 from hearsay.planning.faults import describe_omitted_faults
+from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import with_network
 from hearsay.runs.options import RunOptions

@@ -1,8 +1,8 @@
-"""Apply a system's own defaults to what a user types, and spell a run's command despite them."""
+"""Apply a system's own defaults to what a user types."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from hearsay.base.errors import BadOption
@@ -12,7 +12,7 @@ from hearsay.planning.system_file import (
     count_nodes,
     load_system,
 )
-from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.options import OPTIONS
 from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
@@ -58,21 +58,10 @@ def with_defaults(
     nodes = count_nodes(system, explicit.get("nodes"))
     if isinstance(explicit.get("concurrency"), str):  # It may be a multiple of the nodes.
         nodes = nodes or OPTIONS["nodes"].default
-    return {"workload": workload, **_defaults_of(system, nodes), **explicit, "nodes": nodes}
+    return {"workload": workload, **defaults_of(system, nodes), **explicit, "nodes": nodes}
 
 
-def command_for(options: RunOptions, system: System) -> str:
-    """Return the command that repeats a run of ``system``, which has the run's settings."""
-    return options.command(explicit=overridden_defaults(options, system))
-
-
-def overridden_defaults(options: RunOptions, system: System) -> Collection[str]:
-    """Return the names of options that a repetition must spell, even if they look like defaults."""
-    in_file = () if options.schedule is None else ("faults",)
-    return _defaults_of(system, options.nodes).keys() - in_file
-
-
-def _defaults_of(system: System, nodes: object) -> dict[str, Any]:
+def defaults_of(system: System, nodes: object) -> dict[str, Any]:
     """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
     defaults: dict[str, Any] = {
         "faults": system.defaults.faults,

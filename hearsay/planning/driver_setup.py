@@ -1,11 +1,10 @@
-"""Set up a run's driver and its journal's first line, and read back when its faults struck."""
+"""Translate between a run's options and schedule, and its driver."""
 
 from __future__ import annotations
 
 from functools import partial
 from itertools import pairwise
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from hearsay.base.units import MS, Nanos
@@ -14,7 +13,6 @@ from hearsay.driver.driver import Driver
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
 from hearsay.histories.call import Call
-from hearsay.histories.cluster.event import JournalHeader
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
@@ -117,17 +115,4 @@ def _random_generator(
         rng_state_from(options.rng("pace")),
         calls,
         burst=client_options_of(options).burst or (TXN_BURST if can_conflict else 1),
-    )
-
-
-def journal_header(options: RunOptions, schedule: Schedule) -> JournalHeader:
-    """Return the first line of the run's journal."""
-    faults = tuple(step.describe() for step in schedule.steps[:-1])
-    return JournalHeader(
-        workload=options.workload,
-        workload_place=options.workload_place or UNSET,
-        options=options.workload_options,
-        faults=faults,
-        is_paced=schedule.is_paced or UNSET,
-        consistency_model=options.consistency_model or UNSET,
     )

@@ -16,7 +16,7 @@ from hearsay.base.errors import ReportError
 from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.outages import STALLS
+from hearsay.checker.stalls import STALLS
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.errors import HistoryError

@@ -18,7 +18,7 @@ from hearsay.histories.formatting import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
-from hearsay.planning.defaults import command_for, overridden_defaults
+from hearsay.planning.repeat_command import command_for, overridden_defaults
 from hearsay.planning.system_file import system_for
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import source_file

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.failover import check_failover, explain_missing_failover, failover_attempts
 from hearsay.histories.cluster.event import Settled
-from tests.checker.test_outages import NODES, at, fault
+from tests.checker.test_impact import NODES, at, fault
 
 
 @pytest.mark.parametrize(

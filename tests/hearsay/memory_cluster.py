@@ -41,7 +41,8 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.lab.cluster.requests import outcome_of, request_of
-from hearsay.planning.driver_setup import journal_header, make_driver
+from hearsay.planning.driver_setup import make_driver
+from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of

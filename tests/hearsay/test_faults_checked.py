@@ -12,7 +12,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
-from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import CrashAt, Kill

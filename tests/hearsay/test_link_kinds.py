@@ -10,7 +10,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
 from hearsay.nemesis.kinds import faults_of, is_default_variant
 from hearsay.planning.faults import plan_faults

@@ -10,8 +10,9 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.main import app
-from hearsay.planning.defaults import command_for, with_defaults
+from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import describe_omitted_faults
+from hearsay.planning.repeat_command import command_for
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.planning.system_file import load_catalogue, system_for
 from hearsay.runs.options import OPTIONS, RunOptions

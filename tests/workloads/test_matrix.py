@@ -20,7 +20,9 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.run import CORRECT, Plan, SimulationResult, simulate
+from hearsay.lab.simulated.mutants import CORRECT
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
@@ -213,7 +215,7 @@ def failing_run(workload: str) -> SimulationResult | None:
 @pytest.mark.parametrize("workload", CONTROLS)
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.lab.simulated.run.SETTLE_MAX", 5 * SECOND)
+    monkeypatch.setattr("hearsay.lab.simulated.plan.SETTLE_MAX", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"

@@ -13,8 +13,9 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import Explorer, plan_for_mutant, unchanged
-from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
-from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.lab.simulated.mutants import CORRECT as NO_MUTANT
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.runs.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 

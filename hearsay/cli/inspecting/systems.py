@@ -138,7 +138,7 @@ def template_for(destination: Path) -> bytes:
 
     Raise ``BadInput`` if ``destination`` cannot be its name.
     """
-    return _read_template(BUNDLED_DIR / "_start.py", destination)
+    return _read_template(BUNDLED_DIR / "_template.py", destination)
 
 
 def _read_template(source: Path, destination: Path) -> bytes:

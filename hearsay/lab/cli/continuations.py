@@ -18,7 +18,8 @@ from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
-from hearsay.lab.simulated.run import Plan, branch, read_plan, simulate
+from hearsay.lab.simulated.plan import Plan, branch, read_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.runs.limits import check_number, parse_seeds, read_duration
 from hearsay.runs.pool import imap_unordered

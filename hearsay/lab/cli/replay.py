@@ -14,7 +14,8 @@ from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
-from hearsay.lab.simulated.run import Plan, read_plan, simulate
+from hearsay.lab.simulated.plan import Plan, read_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import write_run
 from hearsay.library.run_result import analyze_run
 from hearsay.runs.provenance import new_record

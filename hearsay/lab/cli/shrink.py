@@ -23,7 +23,9 @@ from hearsay.lab.shrinking.regression import (
     store_regression,
 )
 from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps, failures_in
-from hearsay.lab.simulated.run import Plan, can_simulate, read_plan, simulate
+from hearsay.lab.simulated.mutants import can_simulate
+from hearsay.lab.simulated.plan import Plan, read_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.target_failure import stored_verdicts, target_signatures

@@ -21,7 +21,7 @@ from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_trace
 from hearsay.lab.diagnosis.trace_files import read_traces
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.simulated.checks import trace_checks
-from hearsay.lab.simulated.run import read_plan, simulation_options_of
+from hearsay.lab.simulated.plan import read_plan, simulation_options_of
 from hearsay.runs.store import RunDirectory
 
 CAPTURED_REMARK: Final = (

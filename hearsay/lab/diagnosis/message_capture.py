@@ -9,7 +9,8 @@ from typing import Any, Final
 
 from hearsay.analysis.messages import CLIENTS, Arrow
 from hearsay.lab.cluster.client_log import Attempt, describe_reply
-from hearsay.lab.simulated.run import Plan, SimulationResult, simulate
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
     CLIENT_REQUESTS,

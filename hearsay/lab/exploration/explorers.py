@@ -13,7 +13,7 @@ from hearsay.base.seeds import derive_rng
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import Plan
+from hearsay.lab.simulated.plan import Plan
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions

@@ -18,7 +18,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning
 from hearsay.lab.shrinking.simpler_plans import with_seed
-from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.lab.simulated.plan import SETTLE_MAX, Plan
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockSkew

@@ -22,7 +22,9 @@ from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Invalid
 from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, describe_steps, failures_in
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
-from hearsay.lab.simulated.run import CORRECT, Plan, simulate
+from hearsay.lab.simulated.mutants import CORRECT
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import write_run
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at

@@ -28,7 +28,9 @@ from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
-from hearsay.lab.simulated.run import CORRECT, Plan, SimulationResult, simulate
+from hearsay.lab.simulated.mutants import CORRECT
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.shrinking.simplification import (
     as_kill,

@@ -13,7 +13,7 @@ from msgspec.structs import asdict, replace
 from hearsay.base import names
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import Txn
-from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.lab.simulated.plan import SETTLE_MAX, Plan
 from hearsay.nemesis.fault import (
     kind_of,
 )

@@ -7,12 +7,12 @@ from types import MappingProxyType
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.mutants import (
-    clients,
     commitment,
     durability,
     elections,
     membership,
     replication,
+    requests,
     snapshots,
     transactions,
     votes,
@@ -30,7 +30,7 @@ CATALOGUE: Final[Mapping[str, Mutant]] = MappingProxyType(
             *durability.MUTANTS,
             *snapshots.MUTANTS,
             *membership.MUTANTS,
-            *clients.MUTANTS,
+            *requests.MUTANTS,
             *transactions.MUTANTS,
         )
     }

@@ -24,7 +24,7 @@ from hearsay.campaign.summary import EndReason, Summary, is_finished, read_summa
 from hearsay.campaign.task import Task
 from hearsay.campaign.wording import describe_results, warnings
 from hearsay.checker.failover import FailoverAttempt
-from hearsay.checker.outages import Impact
+from hearsay.checker.impact import Impact
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.web.campaign_page import render_campaign_page
 from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result

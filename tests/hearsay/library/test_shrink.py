@@ -32,7 +32,7 @@ from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
-from hearsay.planning.driver_setup import journal_header
+from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec, live_options, resolve
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore

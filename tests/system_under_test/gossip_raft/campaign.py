@@ -11,7 +11,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.run import CORRECT, SimulationResult, simulate
+from hearsay.lab.simulated.mutants import CORRECT
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant

@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.lab.simulated.run import read_plan
+from hearsay.lab.simulated.plan import read_plan
 from hearsay.runs.store import RunStore
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, TIMEOUT_S

@@ -15,7 +15,7 @@ from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.lab.cluster.settling import pending_waits, unsettled_reason
 from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated import run
+from hearsay.lab.simulated import plan as plan_module
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -189,7 +189,7 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
     bug: str, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # These clusters never settle, so a shorter wait saves time.
-    monkeypatch.setattr(run, "SETTLE_MAX", Nanos(20 * SECOND))
+    monkeypatch.setattr(plan_module, "SETTLE_MAX", Nanos(20 * SECOND))
     for seed in range(40):
         plan = plan_for_mutant(seed, CATALOGUE[bug], guided=seed % 2 == 0)
         if "lost its disk" in message:

@@ -12,7 +12,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.lab.exploration.explorers import explorer_of, with_priorities
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import read_plan, simulate
+from hearsay.lab.simulated.plan import read_plan
+from hearsay.lab.simulated.run import simulate
 from tests.hearsay.lab.simulated.determinism import lines
 from tests.hearsay.stored import store_run
 from tests.sampling import deep_after

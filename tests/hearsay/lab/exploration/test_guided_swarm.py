@@ -12,7 +12,7 @@ from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.guarantees import guarantees_of
-from hearsay.lab.simulated.run import Plan
+from hearsay.lab.simulated.plan import Plan
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at

@@ -43,7 +43,8 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_faults,
     with_nodes,
 )
-from hearsay.lab.simulated.run import Plan, SimulationResult, read_plan, simulate
+from hearsay.lab.simulated.plan import Plan, read_plan
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import DropReplies, Isolate
 from hearsay.nemesis.faults.process import Kill, Pause

@@ -19,7 +19,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import unsettled_reason
-from hearsay.lab.simulated.run import CORRECT
+from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault

@@ -12,7 +12,8 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import SimulationResult, branch, simulate
+from hearsay.lab.simulated.plan import branch
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from tests.hearsay.lab.simulated.determinism import lines
 
 MOMENT: Final = 3 * SECOND

@@ -14,7 +14,8 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.lab.exploration.swarm import FAULT_FREE_CALLS_MIN, sample_plan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.run import read_plan, simulate
+from hearsay.lab.simulated.plan import read_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.provenance import new_record

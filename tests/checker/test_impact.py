@@ -8,8 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.outages import check_stalls, impact_of, stalls_of
+from hearsay.checker.impact import impact_of
 from hearsay.checker.signature import signatures
+from hearsay.checker.stalls import check_stalls, stalls_of
 from hearsay.checker.stats import outages_by_service
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write

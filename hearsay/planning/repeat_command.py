@@ -1,0 +1,20 @@
+"""Build the command that repeats a run of a system which has defaults of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from hearsay.planning.defaults import defaults_of
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.system import System
+
+
+def command_for(options: RunOptions, system: System) -> str:
+    """Return the command that repeats a run of ``system``, which has the run's settings."""
+    return options.command(explicit=overridden_defaults(options, system))
+
+
+def overridden_defaults(options: RunOptions, system: System) -> Collection[str]:
+    """Return the names of options that a repetition must spell, even if they look like defaults."""
+    in_file = () if options.schedule is None else ("faults",)
+    return defaults_of(system, options.nodes).keys() - in_file
