@@ -190,7 +190,7 @@ def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:
 def _healthy_periods(
     events: Sequence[Event], nodes: frozenset[str]
 ) -> Iterator[tuple[int, int, frozenset[str]]]:
-    """Yield (since, until, majority); each new fault gives the system its time anew."""
+    """Yield (since, until, majority); each new fault gives the system its time again."""
     # A node that is asked to end may refuse calls long before the journal says that it has.
     onset_slack_ns: dict[int, int] = {
         it.time: INJECTION_MAX_NS

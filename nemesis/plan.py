@@ -235,7 +235,7 @@ def _interleave(
 def _shuffled_cycle(
     rng: random.Random, templates: Sequence[FaultTemplate], *, leader_first: bool
 ) -> Iterator[FaultTemplate]:
-    """Yield the templates of one fault kind forever, shuffled anew for each round.
+    """Yield the templates of one fault kind forever, shuffled again for each round.
 
     ``templates[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
     """

@@ -45,7 +45,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return self.at_ns + waiting_ns + self.duration_ns
 
     def repeats(self, before: TimedFault) -> bool:
-        """Return whether this step waits for the next event after that of the step ``before``."""
+        """Return whether this step equals ``before``, and so waits for its trigger to fire again."""
         return self.when is not None and self == before
 
     def describe(self) -> str:
@@ -117,6 +117,11 @@ class Schedule(Struct, frozen=True, kw_only=True):
                 f"step {number}: at_ns: {step.at_ns} is before {ended_ns}, when the last fault"
                 " ends; heal-all must come after that"
             )
+
+    @property
+    def fault_steps(self) -> tuple[TimedFault, ...]:
+        """Return the steps without the last one, which heals."""
+        return self.steps[:-1]
 
     @property
     def is_paced(self) -> bool:

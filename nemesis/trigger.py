@@ -157,7 +157,7 @@ class LeaderTracker:
         self._has_restarted = False
 
     def record_restart(self, node: NodeId) -> None:
-        """Note a restart; if ``node`` was the leader and leads again, it was elected anew."""
+        """Note a restart; if ``node`` was the leader and leads again, it was elected again."""
         self._has_restarted |= node == self._leader
 
     def is_new(self, leader: NodeId) -> bool:

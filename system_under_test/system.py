@@ -435,7 +435,7 @@ class Controlled(System):
         raise NotImplementedError
 
     def heal(self) -> object:
-        """Undo every ``cut``.  If another partition is still active, Hearsay then cuts it anew."""
+        """Undo every ``cut``.  If another partition is still active, Hearsay then cuts it again."""
         raise NotImplementedError
 
 

@@ -56,7 +56,7 @@ class GuardedModel(ModelProxy):
         self._ordered = ordered
         self._wrapped_calls = wrapped
         # A ``step`` that says ``Ok((value,))`` for ``Ok(value)`` would reject right answers.
-        # Only its source tells that slip from a model that really expects a list.
+        # Only its source tells that mistake from a model that really expects a list.
         self._expects_tuple = False
         with suppress(OSError, TypeError):
             self._expects_tuple = not self._uses_apply and "Ok((" in inspect.getsource(self._method)

@@ -17,7 +17,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import value_from_key, value_key
 
 QueueState: TypeAlias = tuple[Hashable, ...]
-"""The elements as (type, value) pairs, in the order in which they will come out."""
+"""The elements as (type, value) pairs, in the order in which they come out, if there is one."""
 
 _ANY: Final = "any"
 

@@ -207,7 +207,7 @@ class Ledger:
             self.violations.checked.add(invariant)
 
     def _inferred_leader_logs(self) -> Iterable[_LeaderLog]:
-        """Yield what each term's first entry tells of the log of the leader that created it."""
+        """Yield what each term's first entry shows of the log of the leader that created it."""
         for term, first in self._first_of_term.items():
             unknown = KnownEntry(first.index - 1, None, None, first.witness)
             before, _ = self._predecessors.get((first.index, term), (unknown, first))

@@ -92,9 +92,9 @@ class TxnDescriber:
         return describe_value(self._columns.values[version])
 
     def describe_read(self, m: int, up_to: int | None = None) -> str:
-        """Describe what the read with micro-operation index ``m`` saw: ``[1 2]``, ``3``, ``nil``.
+        """Describe what the read ``m`` saw: ``[1 2]``, ``3``, ``nil``.
 
-        A long list loses its beginning. ``up_to`` is the version ID of an element of interest; at
+        A long list loses its beginning. ``up_to`` is the version of an element of interest; at
         most two more are shown after it. If that element is 7, the text ends in ``7 8 9 ...]``.
         """
         columns = self._columns
@@ -118,7 +118,8 @@ class TxnDescriber:
         return "[]" if self._lists and value is None else describe_value(value)
 
     def lacks_initial(self, m: int) -> bool:
-        """Return whether the read ``m`` saw a list that does not begin as it did at first."""
+        """Return whether the read ``m`` saw a list without the initial elements."""
+        # ``TxnColumns`` stores such a list as one element.
         version = self.last_seen(m)
         return self._lists and version >= 0 and isinstance(self._columns.values[version], tuple)
 
@@ -127,7 +128,7 @@ class TxnDescriber:
         return int(self._columns.seen_offset[m + 1] - self._columns.seen_offset[m])
 
     def last_seen(self, m: int) -> int:
-        """Return the number of the version that read ``m`` saw; for a list, of its last element.
+        """Return the version that read ``m`` saw; for a list, that of its last element.
 
         Return -1 if the read saw nil or an empty list.
         """
@@ -135,7 +136,7 @@ class TxnDescriber:
         return int(self._columns.seen[end - 1]) if end > start else -1
 
     def versions_read(self, m: int) -> list[int]:
-        """Return the IDs of the values that the read with micro-operation index ``m`` saw."""
+        """Return the versions that the read ``m`` saw."""
         columns = self._columns
         return [int(v) for v in columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]]]
 

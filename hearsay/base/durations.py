@@ -70,7 +70,7 @@ def parse_nanos(text: str) -> Fraction | None:
         return None
     parts = [(Fraction(count), _UNIT_NS[unit]) for count, unit in _PART.findall(text)]
     sizes = [size for _, size in parts]
-    if sizes != sorted(set(sizes), reverse=True):  # "5s5m" and "1m1m" are slips.
+    if sizes != sorted(set(sizes), reverse=True):  # "5s5m" and "1m1m" are typos.
         return None
     total = sum((count * size for count, size in parts), Fraction())
     return -total if text.startswith("-") else total

@@ -96,7 +96,7 @@ class Workers(Protocol):
 
 
 class CampaignWatcher(Protocol):
-    """A listener that is told about the progress of a campaign."""
+    """A listener that is notified of the progress of a campaign."""
 
     def on_phase(self, phase: str, total: int) -> None: ...
 

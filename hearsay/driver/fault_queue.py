@@ -16,7 +16,8 @@ class FaultTime:
     """The start of a scheduled fault, counted from the start of the run, and its duration.
 
     With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats`` the fault before it,
-    it begins to wait only when that is over.  For ``waits`` and ``holds`` see ``Timed``.
+    it begins to wait only when that is over.  The last two fields are
+    ``TimedFault.waits`` and ``TimedFault.holds``.
     """
 
     at: Nanos

@@ -13,7 +13,7 @@ EVIDENCE_SECONDS: Final = 10.0
 
 
 class CheckProgress:
-    """A listener that is told how far a check has come.  This one shows nothing."""
+    """A listener that learns how far a check has come.  This one shows nothing."""
 
     def on_read(self, size: int) -> None:
         """Note that ``size`` more bytes of the file were read."""

@@ -188,7 +188,7 @@ def _load_original(run: RunDirectory) -> tuple[RunSpec, Candidate]:
     return (
         spec,
         Candidate(
-            steps=schedule.steps[:-1],
+            steps=schedule.fault_steps,
             time_ns=max(round(options.time_s * 1e9), schedule.steps[-1].at_ns),
             clients=options.concurrency,
             nodes=options.nodes,

@@ -81,7 +81,7 @@ def fault_times(schedule: Schedule) -> list[FaultTime]:
     """Return what the driver must know of the faults in ``schedule``."""
     return [
         FaultTime(it.at_ns, it.duration_ns, it.when, it.repeats(before), it.waits, it.holds)
-        for before, it in pairwise((heal_at(0), *schedule.steps[:-1]))
+        for before, it in pairwise((heal_at(0), *schedule.fault_steps))
     ]
 
 

@@ -139,7 +139,7 @@ def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
         )
     default = FaultTiming()
     min_ns = round(min_s * 1e9)
-    # In a short run, the calm times around the fault give way.
+    # In a short run, the fault-free periods around the fault are shortened.
     share = min(1, max(0, options.time_s - min_s - 0.001) / FAULT_MARGIN_S)
     return FaultTiming(
         first_ns=int(default.first_ns * share),

@@ -11,7 +11,7 @@ from hearsay.runs.options import RunOptions
 
 def journal_header(options: RunOptions, schedule: Schedule) -> JournalHeader:
     """Return the first line of the run's journal."""
-    faults = tuple(step.describe() for step in schedule.steps[:-1])
+    faults = tuple(step.describe() for step in schedule.fault_steps)
     return JournalHeader(
         workload=options.workload,
         workload_place=options.workload_place or UNSET,

@@ -15,6 +15,6 @@ def command_for(options: RunOptions, system: System) -> str:
 
 
 def overridden_defaults(options: RunOptions, system: System) -> Collection[str]:
-    """Return the names of options that a repetition must spell, even if they look like defaults."""
+    """Return the names of options that a repetition must state, even if they look like defaults."""
     in_file = () if options.schedule is None else ("faults",)
     return defaults_of(system, options.nodes).keys() - in_file

@@ -53,7 +53,7 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
     boxes = []
     for index, (op, edge) in enumerate(zip(ops, cycle, strict=True)):
         in_step, out_step = ends[index - 1][1], ends[index][0]
-        # A read is worded with the elements that it saw or missed, by the arrows that touch it.
+        # A read is labelled with the elements that it saw or missed, by the arrows that touch it.
         peers = {(in_step, ends[index - 1][0]), (out_step, ends[index][1])}
         unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
         where = f" at {op.node}" if op.node else ""

@@ -136,7 +136,7 @@ class NodeLogs:
         chunks: list[_Chunk] = []
         end = 0
         for observation in (each for each in self._sizes if each.node == node):
-            if observation.size < end:  # Somebody has begun the file anew.
+            if observation.size < end:  # Somebody has truncated the file.
                 chunks = []
                 end = 0
             chunks.append(_Chunk(observation.time, end, observation.size))

@@ -131,7 +131,7 @@ def _render(report: ReportData) -> str:
         .get_template("report.html")
         .render(
             report=report,
-            tone=verdict_name(report.verdict),
+            overall=verdict_name(report.verdict),
             headline=headline(report, anomalies),
             anomalies=anomalies,
             detail_lines_max=DETAIL_LINES_MAX,
@@ -140,7 +140,7 @@ def _render(report: ReportData) -> str:
             rows=summary_rows(statistics, columns),
             faults=faults,
             # A leader that was deposed before the first call is not on the timeline.
-            leaders=sum(
+            leadership_count=sum(
                 led.since_ns <= end and begin <= led.until_ns for led in report.cluster.leaderships
             ),
             unavailable=tuple(
@@ -149,14 +149,14 @@ def _render(report: ReportData) -> str:
             ),
             unavailable_after=UNAVAILABLE_AFTER,
             notes=report.notes[:NOTES_MAX],
-            moment=format_seconds if report.is_timed else event_number,
+            format_time=format_seconds if report.is_timed else event_number,
             begin=begin,
             end=end,
             script=script,
             script_hash=_script_hash(),
             licence=_static("LICENSE"),
             styles="\n".join(_static(name) for name in STYLES),
-            remark=sample.note,
+            sample_note=sample.note,
             payload=to_script_json(
                 payload_of(report, shown, columns, sample, statistics.unavailable)
             ),
@@ -271,8 +271,8 @@ def _static(name: str) -> str:
 def _environment() -> Environment:
     return jinja_environment(
         "hearsay.report",
-        tone=verdict_name,
-        remark=verdict_note,
+        verdict_name=verdict_name,
+        verdict_note=verdict_note,
         scope=describe_scope,
         sentence=as_sentence,
         headline=headline_of,

@@ -77,7 +77,7 @@ class Pool(Generic[Item, Result]):
     def imap_unordered(self, items: Iterable[Item]) -> Iterator[tuple[Item, Result]]:
         """Yield every item with its result, as soon as it is done.
 
-        Exhaust the iterator before calling this method again.  ``items`` is asked anew after each
+        Exhaust the iterator before calling this method again.  ``items`` is asked again after each
         result, so it may run dry for a while.
 
         Raises:

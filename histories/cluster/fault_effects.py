@@ -29,7 +29,7 @@ class Effect(Flag):
     TURNS_CLOCK_BACK = auto()
     """The clock may go backwards."""
     DEGRADES_DISK = auto()
-    """Writes are slow or fail, and the node is told so."""
+    """Writes are slow or fail, and the node gets the errors."""
     LOSES_DATA = auto()
     """Data that the disk had confirmed as durable may be lost."""
     CHANGES_MEMBERS = auto()

@@ -35,7 +35,7 @@ from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pi
 CHECK_INTERVAL_NS: Final = 100 * MS
 """How long it may take until a held thread notices a signal, or a jump of its clock."""
 MANY_THREADS: Final = 16
-"""While its clock is right, a process with so many waiting threads is left to the kernel.
+"""While its clock is right, a process in which so many threads have waited is left to the kernel.
 
 Each request passes through several of its threads, and holding them would delay every step.
 """
@@ -63,10 +63,11 @@ class DeadlineHandler:
         self._clocks = clocks
         self._may_slow_down = may_slow_down
         self._pid_by_thread: dict[int, int] = {}
-        """The process of each thread that has waited; asking Linux costs as much as the rest."""
+        """The process of each thread that has waited, cached because reading /proc is slow."""
         self._thread_counts: Counter[int] = Counter()
 
     def handle(self, call: SystemCall) -> Decision:
+        # futex(address, command, value, deadline); clock_nanosleep(clock, flags, time)
         first, second, third, fourth, *_ = call.arguments
         with suppress(OSError, struct.error, ValueError):  # The kernel finds the error, too.
             match call.name:
@@ -181,7 +182,8 @@ class _TimedWait:
             if not word and not call.arguments[1] & _TIMER_ABSTIME and call.arguments[3]:
                 call.write(call.arguments[3], TIMESPEC.pack(*divmod(left_ns, SECOND)))
             return SyscallResult(errno.EINTR)
-        return Hold(min(left_ns * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9, self.poll, word)
+        hold_s = min(left_ns * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9
+        return Hold(hold_s, self.poll, word)
 
     def _has_changed(self, word: FutexWord) -> bool:
         try:
@@ -192,6 +194,7 @@ class _TimedWait:
 
 def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
     """Return the clocks that the deadline of ``call`` may refer to; none if it disarms a timer."""
+    # futex(address, command); futex_waitv(_, _, _, deadline, clock); *_settime(timer, flags, new)
     first, second, third, _, fifth, _ = call.arguments
     match call.name:
         case "futex":

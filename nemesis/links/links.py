@@ -92,7 +92,7 @@ class _Rule:
 class _Firewall:
     """Keeps exactly those links cut that some active partition cuts.
 
-    ``heal`` restores all links, so when one of several partitions ends, the others are cut anew.
+    ``heal`` restores all links, so when one of several partitions ends, the others are cut again.
     """
 
     def __init__(self, guarded: GuardedSystem, nodes: Callable[[], Sequence[Node]]) -> None:

@@ -28,7 +28,7 @@ class FutexWord(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """The call waits for ``seconds``, and ``then`` decides anew; by default it is passed on.
+    """The call waits for ``seconds``, and ``then`` decides again; by default it is passed on.
 
     With ``math.inf`` it waits until its process is killed. Other calls are served meanwhile.
     It ends early when the word ``futex`` may have changed.

@@ -57,7 +57,7 @@ class SignalHandlers:
                 self._interrupting[call.pid(), signum] = program
 
     def reset(self) -> None:
-        """Note that the node starts anew."""
+        """Note that the node restarts."""
         self._interrupting.clear()
 
     def side_effect(self) -> Interference | None:

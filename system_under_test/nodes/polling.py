@@ -79,7 +79,7 @@ class _Incarnation:
         status: Its answer to the latest poll, if it gave one.
         leader_since_ns: When it began to say that it leads.
         log_due_ns: When its log is to be read next.
-        waiters: Those who want a round now; each is told when it is over.
+        waiters: Those who want a round now; each is notified when it is over.
     """
 
     member: PolledNode

@@ -68,7 +68,7 @@ def test_a_schedule_fits_its_system_and_ends_before_the_run(
 
 def test_a_system_gets_its_own_faults_and_only_the_kinds_that_were_named() -> None:
     def kinds_in(schedule: Schedule) -> set[str]:
-        kinds = {kind_of(step.fault) for step in schedule.steps[:-1]}
+        kinds = {kind_of(step.fault) for step in schedule.fault_steps}
         assert kinds <= {"pause", "compact"}
         return kinds
 

@@ -119,7 +119,7 @@ def test_every_kind_has_a_line_of_its_own_and_different_forms(kind: str) -> None
 
 def test_a_single_fault_may_be_requested_by_its_name() -> None:
     schedule = plan(random.Random(0), ["damage:flip-bit", "partition:isolate"], THREE, HALF_MINUTE)
-    assert {kind_of(step.fault) for step in schedule.steps[:-1]} == {
+    assert {kind_of(step.fault) for step in schedule.fault_steps} == {
         "damage:flip-bit",
         "partition:isolate",
     }
@@ -127,7 +127,7 @@ def test_a_single_fault_may_be_requested_by_its_name() -> None:
 
 def test_a_series_goes_on_for_its_window_and_hits_each_node_in_its_turn() -> None:
     schedule = plan(random.Random(0), ["kill:rolling"], node_names(5), HALF_MINUTE)
-    rounds = [step for step in schedule.steps[:-1] if isinstance(step.fault, Terminate)]
+    rounds = [step for step in schedule.fault_steps if isinstance(step.fault, Terminate)]
     assert [step.fault for step in rounds][:5] == [Terminate(Named((n,))) for n in node_names(5)]
     for step, following in pairwise(schedule.steps):
         assert step.at_ns + step.duration_ns <= following.at_ns

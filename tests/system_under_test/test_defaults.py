@@ -95,6 +95,6 @@ def test_faults_outlast_the_time_out_if_availability_is_required(
     options: dict[str, str], outlasts: bool
 ) -> None:
     run = options_of(faults="partition", time=20, options=options)
-    lengths = [step.duration_ns / 1e6 for step in resolve(run).schedule.steps[:-1]]
+    lengths = [step.duration_ns / 1e6 for step in resolve(run).schedule.fault_steps]
     assert len(lengths) >= 2
     assert {length > run.operation_timeout_ms for length in lengths} == {outlasts}

@@ -47,7 +47,7 @@ class Solution(Enum):
 def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """Decide whether the transactions can be ordered.
 
-    The search starts from the order in which they ended. If it meets many conflicts, it starts anew
+    The search starts from the order in which they ended. If it meets many conflicts, it restarts
     from what ``deduce`` finds, provided that there is enough memory for that.
 
     Cost: O(n log n) if transactions took effect roughly as they ended; otherwise O(n^2) bits of

@@ -39,7 +39,7 @@ VALUE_FIELDS: Final = ("value", "expected", "replacement", "element")
 
 def faults_of(plan: Plan) -> tuple[TimedFault, ...]:
     """Return the faults, without the healing at the end."""
-    return plan.schedule.steps[:-1]
+    return plan.schedule.fault_steps
 
 
 def script_of(plan: Plan) -> Script:
@@ -64,7 +64,7 @@ def scripted_variants(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[P
 
     The argument ``calls`` lists what the clients did when ``plan`` ran. The variants differ in how
     long they wait for the cluster to settle, and in whether the final reads are left out, taken
-    from the list, or made anew.
+    from the list, or recreated.
     """
     end_ns = end_time_ns(plan)
     main = tuple(call for call in calls if call.at_ns < end_ns)

@@ -9,7 +9,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 
 def can_simulate(bug: str | None) -> bool:
-    """Return whether simulated runs can have ``bug``: they do not execute the runtime."""
+    """Return whether simulated runs can have ``bug``, which rules out those in ``runtime/``."""
     return bug is None or bug in CATALOGUE
 
 

@@ -79,7 +79,7 @@ class DurableEntries:
         """Undo all creations, renames and deletions that were not synced; remove only chosen files.
 
         Returns:
-            The paths that changed; and for each file that was made anew, the one that it replaces.
+            The paths that changed; and for each file that was recreated, the one that it replaces.
         """
         wanted = dict(self._walk_durable(self._root, self._pin(self._root), ()))
         undone = set()

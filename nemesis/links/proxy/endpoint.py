@@ -57,7 +57,10 @@ class Endpoint:
         return self._socket
 
     def watch_read(self, callback: Callable[[], None] | None) -> None:
-        """Call ``callback`` whenever there is something to read; ``None`` stops this."""
+        """Call ``callback`` whenever there is something to read; ``None`` stops this.
+
+        A callback that is already set stays.
+        """
         if self.closed or (callback is not None) == self._reading:
             return
         self._reading = callback is not None
@@ -67,7 +70,10 @@ class Endpoint:
             self._loop.add_reader(self._descriptor, callback)
 
     def watch_write(self, callback: Callable[[], None] | None) -> None:
-        """Call ``callback`` whenever more can be written; ``None`` stops this."""
+        """Call ``callback`` whenever more can be written; ``None`` stops this.
+
+        A callback that is already set stays.
+        """
         if self.closed or (callback is not None) == self._writing:
             return
         self._writing = callback is not None

@@ -176,7 +176,7 @@ class CommitsBeyondLog(Rules):
 class AppliesUncommitted(Rules):
     """The follower applies entries as they come, committed or not.
 
-    Mechanism: whatever was pulled counts as committed, and no commit index is kept.
+    Mechanism: whatever was pulled counts as committed, whatever the source's commit index.
     Seen: the original implementation of gossip-Raft.
     Needs: a leader cut off with entries that only one follower has.
     Revealed by: commits without a majority; state-machine safety; a node that stops itself rather

@@ -35,7 +35,7 @@ class SimulatedClient:
     """A simulated client, which runs one operation at a time; its clock is never faulty.
 
     A connection to a node that is down is refused, and one to a node that goes down breaks. The
-    client's ``ClientSession`` is told of both, as over gRPC.
+    client's ``ClientSession`` is notified of both, as over gRPC.
 
     If ``forwarding`` is set, the client acts like the gateway: any node forwards its writes to the
     leader, and the leader acknowledges them directly to the client.

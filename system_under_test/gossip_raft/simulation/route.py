@@ -313,7 +313,7 @@ def _add_condition(
 ) -> None:
     """Add ``condition`` to ``impairment``, the combined effect of the conditions on a link.
 
-    Whenever a link's conditions change, its impairment is built anew, and ongoing state is copied
+    Whenever a link's conditions change, its impairment is rebuilt, and ongoing state is copied
     from the old one, ``previous``. For example, a connection limit (``ConnectionLimit``) keeps the
     senders that it has admitted. A new ``ConnectionLimit`` or ``HalfOpen`` starts from
     ``connected``, the senders that have a connection now.

@@ -61,7 +61,7 @@ def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
     spec, _ = default_spec(typed, 45)
     for task in tasks_of(spec, 1, choices_of(spec)):
-        assert {it.duration_ns for it in resolve(task.options()).schedule.steps[:-1]} == {
+        assert {it.duration_ns for it in resolve(task.options()).schedule.fault_steps} == {
             30 * SECOND
         }
     with pytest.raises(BadOption, match="--budget"):

@@ -59,7 +59,7 @@ def steps_of(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunRes
     options, schedule = spec.options, spec.schedule
     run = store.create(new_record(options, options.command(), (), 0))
     run.schedule.write_bytes(schedules.encode(schedule))
-    kinds = [kind_of(step.fault) for step in schedule.steps[:-1]]
+    kinds = [kind_of(step.fault) for step in schedule.fault_steps]
     end, process = Nanos(schedule.steps[-1].at_ns), ProcessId(0)
     with JournalWriter(run.journal, journal_header(options, schedule)) as journal:
         for number, (step, kind) in enumerate(zip(schedule.steps, kinds, strict=False)):
@@ -208,7 +208,7 @@ def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
 
     def make_run(runs: RunStore, spec: RunSpec, *_: object) -> RunResult:
         schedule = spec.schedule
-        if schedule.steps[:-1] != original.steps[:-1]:
+        if schedule.fault_steps != original.steps[:-1]:
             schedule = Schedule(steps=schedule.steps[-1:])
         return steps_of(runs, replace(spec, schedule=schedule))
 
