@@ -24,26 +24,28 @@ class FaultOutcome:
     """One fault of a schedule, and what became of it.
 
     Attributes:
-        effect: True if it took effect; ``None`` if that is unknown.
+        took_effect: True if it took effect; ``None`` if that is unknown.
         description: A description of the fault, with the reason if it had no effect: "fault 3 (kill
             the leader) left out: no node runs".
     """
 
-    effect: bool | None
+    took_effect: bool | None
     description: str
 
 
 def check_faults(events: Iterable[Event]) -> Verdict:
     """Return ``Inconclusive`` unless at least one fault is known to have taken effect."""
     faults = fault_outcomes(events)
-    ineffective = [fault.description for fault in faults if fault.effect is False]
-    unknown = [f"{fault.description}: effect unknown" for fault in faults if fault.effect is None]
+    ineffective = [fault.description for fault in faults if fault.took_effect is False]
+    unknown = [
+        f"{fault.description}: effect unknown" for fault in faults if fault.took_effect is None
+    ]
     effective = len(faults) - len(ineffective) - len(unknown)
     if not effective:
-        reason = [*ineffective, *unknown]
-        more = [f"and {len(reason) - REASONS_MAX:,} more"] if len(reason) > REASONS_MAX else []
-        reasons = "; ".join([*reason[:REASONS_MAX], *more]) or "none came due"
-        detail = f"no fault is known to have taken effect: {reasons}"
+        reasons = [*ineffective, *unknown]
+        more = [f"and {len(reasons) - REASONS_MAX:,} more"] if len(reasons) > REASONS_MAX else []
+        shown = "; ".join([*reasons[:REASONS_MAX], *more]) or "none came due"
+        detail = f"no fault is known to have taken effect: {shown}"
         return Inconclusive(Cause.NO_EFFECT, detail)
     left_out = (
         ("faults without effect", len(ineffective)),
@@ -74,13 +76,13 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     for fault, what in enumerate(planned):
         name = f"fault {fault} ({what})"
         if fault in skipped and fault not in began:
-            found.append(FaultOutcome(effect=False, description=f"{name} {skipped[fault]}"))
+            found.append(FaultOutcome(took_effect=False, description=f"{name} {skipped[fault]}"))
         elif fault not in began:
             continue
         elif fault in ended and ended[fault].effect is False:
             description = f"{name} had no effect: {ended[fault].evidence or began[fault].detail}"
-            found.append(FaultOutcome(effect=False, description=description))
+            found.append(FaultOutcome(took_effect=False, description=description))
         else:
-            effect = ended[fault].effect if fault in ended else None
-            found.append(FaultOutcome(effect=effect, description=name))
+            took_effect = ended[fault].effect if fault in ended else None
+            found.append(FaultOutcome(took_effect=took_effect, description=name))
     return tuple(found)

@@ -83,12 +83,14 @@ def _check_objects(name: str) -> None:
 
 
 def _check_transactions(workload: str) -> None:
-    lists = WORKLOADS[workload].lists
-    verdict = TransactionChecker(workload).check(_write_skews(lists=lists), Budget())
+    is_list_append = WORKLOADS[workload].is_list_append
+    verdict = TransactionChecker(workload).check(
+        _write_skews(is_list_append=is_list_append), Budget()
+    )
     assert isinstance(verdict, Invalid), (
         "_write_skews() was not judged invalid, so the cycle search may not be compiled"
     )
-    if lists:
+    if is_list_append:
         return
     for level in ORDER_SPECS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
@@ -119,7 +121,7 @@ def _hard_violation() -> list[Op]:
     ]
 
 
-def _write_skews(*, lists: bool) -> History:
+def _write_skews(*, is_list_append: bool) -> History:
     """Return a history of write skews: pairs of transactions that read each other's keys.
 
     Each pair is a dependency cycle, so checking the history compiles the JIT functions that search
@@ -129,7 +131,9 @@ def _write_skews(*, lists: bool) -> History:
         Op(
             index=index,
             process=ProcessId(index % 2),
-            call=Txn("", (Read(f"x{index}"), (Append if lists else Write)(f"x{index ^ 1}", 1))),
+            call=Txn(
+                "", (Read(f"x{index}"), (Append if is_list_append else Write)(f"x{index ^ 1}", 1))
+            ),
             outcome=Ok(None),
             invoked=Nanos(index // 2 * 10),
             completed=Nanos(index // 2 * 10 + 5),

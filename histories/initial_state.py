@@ -260,7 +260,7 @@ class _InitialValueInference:
     sums: dict[str, _CounterSums] = field(default_factory=dict)
     sum_at_invocation: dict[tuple[int, str], int] = field(default_factory=dict)
 
-    def record_call(self, op: int, call: Call | MicroOp) -> None:
+    def record_call(self, op_index: int, call: Call | MicroOp) -> None:
         """Record an invocation, so that a value it writes is not mistaken for an initial value."""
         match call:
             case Write(value=value) | CompareAndSet(replacement=value):
@@ -277,11 +277,11 @@ class _InitialValueInference:
             case Increment(key=key, by=by):
                 self.sums.setdefault(key, _CounterSums()).invoked += by
             case Read(key=key):
-                self.sum_at_invocation[op, key] = self.sums.get(key, _CounterSums()).completed
+                self.sum_at_invocation[op_index, key] = self.sums.get(key, _CounterSums()).completed
             case _:
                 pass
 
-    def record_answer(self, op: int, call: Call | MicroOp, answer: Value) -> None:
+    def record_answer(self, op_index: int, call: Call | MicroOp, answer: Value) -> None:
         """Record what an answer reveals about the initial value of its object.
 
         For example, a read of a value that no call has written yet reveals that value. Usually only
@@ -309,7 +309,7 @@ class _InitialValueInference:
             case Release(owner=owner) if value_key(owner) not in self._written_to(key):
                 self.contents.setdefault(key, owner)
             case Read() if key in self.sums:
-                completed_sum = self.sum_at_invocation[op, key]
+                completed_sum = self.sum_at_invocation[op_index, key]
                 if type(answer) is int and self.sums[key].invoked == completed_sum:
                     self.contents.setdefault(key, answer - completed_sum)
             case Read() | CompareAndSet() if answer not in (None, UNREPORTED):

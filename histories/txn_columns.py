@@ -102,13 +102,13 @@ class TxnColumns:
 
 
 def to_txn_columns(
-    ops: Iterable[Op], *, lists: bool, initial: Mapping[str, Value] | None = None
+    ops: Iterable[Op], *, is_list_append: bool, initial: Mapping[str, Value] | None = None
 ) -> TxnColumns:
     """Convert transactions to arrays.  A single read, write or append counts as a transaction.
 
     Args:
         ops: Ascending by index.
-        lists: True if reads return lists of elements rather than single values.
+        is_list_append: True if reads return lists of elements rather than single values.
         initial: The value of each key that did not begin empty, as in ``InitialState.contents``.
 
     Raises:
@@ -117,7 +117,7 @@ def to_txn_columns(
 
     Cost: O(size of the history).
     """
-    builder = _Builder(lists, initial or {})
+    builder = _Builder(is_list_append, initial or {})
     builder.add_ops(ops)
     argument = _as_int32(builder.argument)
     seen_offset, seen = builder.seen()
@@ -145,8 +145,8 @@ def to_txn_columns(
 class _Builder:
     """A builder of ``TxnColumns``: the growing arrays, and the answers to the reads so far."""
 
-    def __init__(self, lists: bool, contents: Mapping[str, Value]) -> None:
-        self._lists = lists
+    def __init__(self, is_list_append: bool, contents: Mapping[str, Value]) -> None:
+        self._is_list_append = is_list_append
         self._contents = contents
         self.initial: list[Value] = []
         self.keys: dict[str, int] = {}
@@ -200,7 +200,7 @@ class _Builder:
                 key = self._new_key(name, self._contents.get(step.key))
             if type(step) is Read:
                 argument.append(NO_VERSION)
-                if answers is not None and self._lists:
+                if answers is not None and self._is_list_append:
                     self._seen[key].append(_list_elements(next(answers), op))
                     self._seen_at[key].append(len(key_column))
                 elif answers is not None:
@@ -210,12 +210,12 @@ class _Builder:
                         version = self._version_read(key, value)
                     self._read.append(version)
                     self._read_at.append(len(key_column))
-            elif self._lists and isinstance(step, Append):
+            elif self._is_list_append and isinstance(step, Append):
                 argument.append(self._version(key, step.element))
-            elif not self._lists and isinstance(step, Write):
+            elif not self._is_list_append and isinstance(step, Write):
                 argument.append(self._version(key, step.value))
             else:
-                objects = "lists" if self._lists else "registers"
+                objects = "lists" if self._is_list_append else "registers"
                 raise MalformedHistory(
                     f"op {op.index} has a step of type {type(step).__name__},"
                     f" which {objects} do not support",
@@ -225,11 +225,11 @@ class _Builder:
 
     def seen(self) -> tuple[Int64s, Int32s]:
         """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
-        return self._seen_lists() if self._lists else self._seen_values()
+        return self._seen_lists() if self._is_list_append else self._seen_values()
 
     def reset_versions(self) -> Int32s:
         """Return the array ``reset`` of ``TxnColumns``."""
-        if self._lists:
+        if self._is_list_append:
             return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
         pairs = zip(self._versions, map(fast_value_key, self.initial), strict=True)
         return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
@@ -267,7 +267,7 @@ class _Builder:
         return seen_offset, _as_int32(pool)[_concat_ranges(begins, counts)]
 
     def _new_key(self, name: str, initial: Value) -> int:
-        is_element = self._lists and initial is not None and not isinstance(initial, tuple)
+        is_element = self._is_list_append and initial is not None and not isinstance(initial, tuple)
         self.initial.append(cast("Value", (initial,)) if is_element else initial)
         self._versions.append({})
         self._seen.append([])

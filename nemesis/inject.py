@@ -32,8 +32,8 @@ class InjectedFault:
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
         leader: The node that was taken for the leader, if any.
-        effect: True if the fault took effect, false if it did not, ``None`` if that is not known
-            yet.
+        took_effect: True if the fault took effect, false if it did not, ``None`` if that is not
+            known yet.
     """
 
     fault: Fault
@@ -42,7 +42,7 @@ class InjectedFault:
     detail: str
     links: frozenset[Link] = frozenset()
     leader: NodeId | None = None
-    effect: bool | None = None
+    took_effect: bool | None = None
 
 
 async def inject(
@@ -111,7 +111,7 @@ async def inject(
         detail=merge_evidence((Evidence(hit.note), *effects)).description,
         links=links,
         leader=leader,
-        effect=merge_evidence(effects).effect,
+        took_effect=merge_evidence(effects).effect,
     )
 
 
@@ -169,8 +169,8 @@ async def undo(injected: InjectedFault, controls: Controls) -> Evidence:
     if evidence.effect is not None:
         return evidence
     # If the fault never took effect, the reason for that is more useful than "restarted n0".
-    reason = injected.detail if injected.effect is False else ""
-    return Evidence("; ".join(filter(None, (reason, evidence.description))), injected.effect)
+    reason = injected.detail if injected.took_effect is False else ""
+    return Evidence("; ".join(filter(None, (reason, evidence.description))), injected.took_effect)
 
 
 async def heal_all(controls: Controls) -> str:

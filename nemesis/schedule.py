@@ -45,7 +45,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return self.at_ns + waiting_ns + self.duration_ns
 
     def repeats(self, before: TimedFault) -> bool:
-        """Return whether this step equals ``before``, and so waits for its trigger to fire again."""
+        """Return whether this step equals ``before``, and waits for its trigger to fire again."""
         return self.when is not None and self == before
 
     def describe(self) -> str:

@@ -244,9 +244,13 @@ def _check_near_linear(
         if isinstance(answer, Linearizable):
             verdicts[key] = KeyVerdict(None, NEAR_LINEAR)
         elif isinstance(answer, PatternCounterexample):
-            within, core = ([ops[row] for row in rows] for rows in (answer.evidence, answer.core))
-            violation = partial(explain, key, parts[key], None, model, within=within, core=core)
-            at_ns = max((op.completed for op in core if op.completed != FOREVER), default=0)
+            within, culprits = (
+                [ops[row] for row in rows] for rows in (answer.evidence, answer.culprits)
+            )
+            violation = partial(
+                explain, key, parts[key], None, model, within=within, culprits=culprits
+            )
+            at_ns = max((op.completed for op in culprits if op.completed != FOREVER), default=0)
             verdicts[key] = KeyVerdict(violation, NEAR_LINEAR, at_ns)
     return verdicts
 

@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.models.store import describe_identity
+from hearsay.checker.models.store import describe_value_key
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import value_key
@@ -50,7 +50,7 @@ class OwnedMutex(Model[LockState]):
         return FREE if isinstance(call, Acquire) else self._held_state(call)
 
     def describe(self, state: LockState) -> str:
-        return "free" if state == FREE else f"held by {describe_identity(state[0])}"
+        return "free" if state == FREE else f"held by {describe_value_key(state[0])}"
 
     def _held_state(self, call: Call) -> LockState:
         """Return the state in which the lock is held by the owner named in ``call``."""
@@ -99,7 +99,7 @@ class ReentrantMutex(Model[tuple[Hashable, int]]):
         holder, depth = state
         if not depth:
             return "free"
-        return f"held by {describe_identity(holder)}" + (f", {depth} times" if depth > 1 else "")
+        return f"held by {describe_value_key(holder)}" + (f", {depth} times" if depth > 1 else "")
 
 
 class FencedMutex(Model[tuple[LockState, int]]):
@@ -131,7 +131,7 @@ class FencedMutex(Model[tuple[LockState, int]]):
 
     def describe(self, state: tuple[LockState, int]) -> str:
         holder, latest = state
-        held = "free" if holder == FREE else f"held by {describe_identity(holder[0])}"
+        held = "free" if holder == FREE else f"held by {describe_value_key(holder[0])}"
         return f"{held}, last token {latest if latest >= 0 else 'none'}"
 
 
@@ -178,7 +178,7 @@ class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
         return False
 
     def describe(self, state: tuple[tuple[Hashable, int], ...]) -> str:
-        return ", ".join(f"{describe_identity(owner)} {count}" for owner, count in state) or "none"
+        return ", ".join(f"{describe_value_key(owner)} {count}" for owner, count in state) or "none"
 
 
 def _owner(model: str, call: Call) -> Scalar:

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Choice, Inconsistent, Model
-from hearsay.checker.models.store import describe_identity
+from hearsay.checker.models.store import describe_value_key
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
 from hearsay.histories.notation import describe_value
@@ -81,7 +81,7 @@ class Queue(_Container):
                 raise UnknownCall(self.name, call)
 
     def describe(self, state: QueueState) -> str:
-        return f"[{excerpt([describe_identity(element) for element in state])}]"
+        return f"[{excerpt([describe_value_key(element) for element in state])}]"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
         return *state, element
@@ -139,7 +139,7 @@ class UnorderedQueue(_Container):
         return super().observes_only(call, None)
 
     def describe(self, state: QueueState) -> str:
-        return f"{{{excerpt([describe_identity(element) for element in state])}}}"
+        return f"{{{excerpt([describe_value_key(element) for element in state])}}}"
 
 
 def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
@@ -150,7 +150,7 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
     if outcome is None or tuple(value_key(value) for value in outcome.values) == first:
         return None
     actual = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
-    expected = f"{describe_identity(first[0])} was next" if first else "the queue was empty"
+    expected = f"{describe_value_key(first[0])} was next" if first else "the queue was empty"
     return f"{expected}, {actual or 'the dequeue found nothing'}"
 
 
@@ -164,4 +164,4 @@ def _sort_key(element: Hashable) -> tuple[str, Any]:
     if isinstance(value, tuple):
         return "tuple", tuple(_sort_key(value_key(part)) for part in value)
     is_unordered = isinstance(value, frozenset | dict)
-    return type(value).__name__, describe_identity(element) if is_unordered else value
+    return type(value).__name__, describe_value_key(element) if is_unordered else value

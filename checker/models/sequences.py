@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.models.store import describe_identity, read_mismatch
+from hearsay.checker.models.store import describe_value_key, read_mismatch
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import Append, Call, Ok, Read
 from hearsay.histories.values import value_key
@@ -55,7 +55,7 @@ class AppendList(Model[ListState]):
         return tuple(value_key(element) for element in outcome.values[0])
 
     def describe(self, state: ListState) -> str:
-        return f"[{excerpt([describe_identity(element) for element in state])}]"
+        return f"[{excerpt([describe_value_key(element) for element in state])}]"
 
 
 def _elements(outcome: Ok) -> Hashable:

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.models.store import describe_identity, read_mismatch
+from hearsay.checker.models.store import describe_value_key, read_mismatch
 from hearsay.histories.abridging import excerpt
 from hearsay.histories.call import (
     UNREPORTED,
@@ -101,7 +101,7 @@ class SetModel(Model[SetState]):
                 return ()
 
     def describe(self, state: SetState) -> str:
-        return f"{{{excerpt(sorted(map(describe_identity, state)))}}}"
+        return f"{{{excerpt(sorted(map(describe_value_key, state)))}}}"
 
 
 class RepeatingSet(SetModel):
@@ -148,12 +148,12 @@ class UniqueIds(Model[SetState]):
         return f"{len(state)} given out"
 
 
-def _answer_matches(outcome: Ok | None, found: bool) -> bool:
-    return outcome is None or outcome.values[0] is found or outcome.values[0] == UNREPORTED
+def _answer_matches(outcome: Ok | None, was_found: bool) -> bool:
+    return outcome is None or outcome.values[0] is was_found or outcome.values[0] == UNREPORTED
 
 
-def _membership_mismatch(element: Scalar, found: bool) -> Inconsistent:
-    return Inconsistent(f"{describe_value(element)} was {'' if found else 'not '}in the set")
+def _membership_mismatch(element: Scalar, was_found: bool) -> Inconsistent:
+    return Inconsistent(f"{describe_value(element)} was {'' if was_found else 'not '}in the set")
 
 
 def _equals_state(answer: Value, state: SetState) -> bool:

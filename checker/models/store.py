@@ -55,7 +55,7 @@ class KeyValueStore(Model[StoreState]):
                     answer = next(answers)
                     if value_key(answer) != current and (answer, current) != ((), _ABSENT):
                         return Inconsistent(
-                            f"{describe_key(micro.key)} held {describe_identity(current)}, "
+                            f"{describe_key(micro.key)} held {describe_value_key(current)}, "
                             f"the transaction read {describe_value(answer)}"
                         )
                 case Write(value=value):
@@ -98,7 +98,7 @@ class KeyValueStore(Model[StoreState]):
     def describe(self, state: StoreState) -> str:
         return (
             "{"
-            + ", ".join(f"{describe_key(key)}: {describe_identity(value)}" for key, value in state)
+            + ", ".join(f"{describe_key(key)}: {describe_value_key(value)}" for key, value in state)
             + "}"
         )
 
@@ -130,7 +130,7 @@ def _is_list(value: Hashable) -> bool:
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 
-def describe_identity(value: Hashable) -> str:
+def describe_value_key(value: Hashable) -> str:
     """Describe as text the original value behind ``value``, a result of ``value_key``."""
     return describe_value(value_from_key(value))
 

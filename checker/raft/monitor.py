@@ -336,5 +336,5 @@ class _NodeMonitor:
         self.members.update(event.members)
         if first and (event.term or event.vote is not None or event.recovering):
             self._has_first_boot = False
-        self._votes.record_boot(event, ref, first=first)
-        self._replica.record_boot(event, ref, first=first)
+        self._votes.record_boot(event, ref, is_first_boot=first)
+        self._replica.record_boot(event, ref, is_first_boot=first)

@@ -69,13 +69,13 @@ class ReplicaMonitor:
 
     # --- lifecycle -----------------------------------------------------------------
 
-    def record_boot(self, event: Booted, ref: TraceRef, *, first: bool) -> None:
+    def record_boot(self, event: Booted, ref: TraceRef, *, is_first_boot: bool) -> None:
         self._leader_term = None
         self._applied = event.snapshot_index
         if is_wiped(event):
             self._written = deque([self._cluster.root])
             self._commit = 0
-        if first:
+        if is_first_boot:
             self._cluster.memberships.record_initial(self._node, event.members)
             self.tracked = not event.last_index  # Otherwise its log is older than its trace.
         self._membership.record_boot(event.members, [], ref)

@@ -42,8 +42,8 @@ class VoteMonitor:
         self._volatile_vote_terms: set[int] = set()
         self._durable_votes: dict[int, str] = {}
 
-    def record_boot(self, event: Booted, ref: TraceRef, *, first: bool) -> None:
-        """Check the term and vote that the node restarted with; skip this on its ``first`` start.
+    def record_boot(self, event: Booted, ref: TraceRef, *, is_first_boot: bool) -> None:
+        """Check the term and vote that the node restarted with, unless ``is_first_boot``.
 
         ``ref`` locates the event in the node's trace. A node that knows that it lost its disk need
         not recover anything. The node's earlier votes still count, so a vote for a second candidate
@@ -51,7 +51,7 @@ class VoteMonitor:
         """
         if is_wiped(event):
             self._sent_term = 0
-        elif not first:
+        elif not is_first_boot:
             self._check_recovered(event, ref)
         for term in self._volatile_vote_terms:
             if term != event.term or self._votes[term].candidate != event.vote:

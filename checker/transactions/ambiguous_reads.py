@@ -59,7 +59,7 @@ class Ambiguity:
         choice: The number of the choice that decides who wrote the value.
         choices: The candidate writes (micro-operations) for each choice, the likeliest first.
         is_complete: True if no possible writer was left out of ``choices``.
-        lists: True if the writes are appends.
+        is_list_append: True if the writes are appends.
     """
 
     columns: TxnColumns
@@ -69,7 +69,7 @@ class Ambiguity:
     choice: Int64s
     choices: tuple[tuple[int, ...], ...]
     is_complete: bool
-    lists: bool
+    is_list_append: bool
 
     def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
         """Decide which write each ambiguous read saw, so that ``is_valid`` accepts the result.
@@ -109,7 +109,9 @@ class Ambiguity:
         """
         writers = self.choices[i]
         return (
-            (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers
+            (tuple(w for w in writers if w not in used) or writers[:1])
+            if self.is_list_append
+            else writers
         )
 
     def resolve(self, decided: Decisions) -> TxnColumns:
@@ -151,7 +153,7 @@ class Ambiguity:
         )
 
 
-def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Ambiguity:
+def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, is_list_append: bool) -> Ambiguity:
     """Find the reads of values that were written more than once, and their possible sources.
 
     Cost: O(n log n).
@@ -168,13 +170,15 @@ def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Amb
     occurrences = Counter[tuple[int, int]]()
     choice = np.empty(len(seen_index), dtype=np.int64)
     for i, seen in enumerate(zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)):
-        choice_key = (seen[0], occurrences[seen]) if lists else seen
+        choice_key = (seen[0], occurrences[seen]) if is_list_append else seen
         choice[i] = numbers.setdefault(choice_key, len(numbers))
         occurrences[seen] += 1
-    candidates = _appenders if lists else _writers
+    candidates = _appenders if is_list_append else _writers
     choices = tuple(candidates(columns, writes.txn_of, i, writers[v]) for v, i in numbers)
     is_complete = all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values())
-    return Ambiguity(columns, writes.writer, seen_index, reads, choice, choices, is_complete, lists)
+    return Ambiguity(
+        columns, writes.writer, seen_index, reads, choice, choices, is_complete, is_list_append
+    )
 
 
 def _appenders(

@@ -130,7 +130,11 @@ class Finding:
         the consistency models that the user asked for.
         """
         weakest = weakest_of({model for kind in kinds for model in RULES_OUT[kind]})
-        violated = [m for m in models if m not in weakest and not implied_by(m).isdisjoint(weakest)]
+        violated = [
+            micro_op
+            for micro_op in models
+            if micro_op not in weakest and not implied_by(micro_op).isdisjoint(weakest)
+        ]
         such_as = f", such as {join_names(violated)}" if violated else ""
         names = f"; also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
         reasons = self.details[len(self.details) - len(self.steps) :]
@@ -174,7 +178,7 @@ def cycle_finding(cycle: Cycle, describer: TxnDescriber) -> Finding:
         kind=cycle.name,
         txns=tuple(step.src for step in cycle.steps),
         description=_describe_cycle(cycle, describer, lambda row: f"T{_txn_number(cycle, row)}"),
-        details=tuple(describer.cycle(cycle.steps)),
+        details=tuple(describer.describe_cycle(cycle.steps)),
         steps=cycle.steps,
         headline=_headline(cycle, describer),
     )
@@ -246,7 +250,7 @@ def find_vanishing_txns(
     rows: Iterable[int],
     known: Iterable[Finding],
     *,
-    lists: bool,
+    is_list_append: bool,
 ) -> Iterator[Finding]:
     """Yield a finding for each transaction that saw a writer's effects and then lost sight of them.
 
@@ -260,14 +264,15 @@ def find_vanishing_txns(
 
     for row in cyclic:
         observed: dict[int, int] = {}  # Maps each writer seen so far to the key that showed it.
-        for m in describer.micro_ops(row):
-            if columns.f[m] != READ:
+        for micro_op in describer.micro_ops(row):
+            if columns.f[micro_op] != READ:
                 continue
-            key = int(columns.key[m])
+            key = int(columns.key[micro_op])
             vanished = [
                 w
                 for w in observed
-                if inferred.external[m] and _misses_write(inferred, describer, m, w, lists)
+                if inferred.external[micro_op]
+                and _misses_write(inferred, describer, micro_op, w, is_list_append)
             ]
             if vanished:
                 pair = vanished[0], row
@@ -285,7 +290,8 @@ def find_vanishing_txns(
                 )
                 break
             writers = (
-                _writer(inferred, version) for version in reversed(describer.versions_read(m))
+                _writer(inferred, version)
+                for version in reversed(describer.versions_read(micro_op))
             )
             writer = next((w for w in writers if w != row), -1)
             if writer in cyclic:
@@ -301,16 +307,16 @@ def _writer(inferred: Inferred, version: int) -> int:
 
 
 def _misses_write(
-    inferred: Inferred, describer: TxnDescriber, m: int, writer: int, lists: bool
+    inferred: Inferred, describer: TxnDescriber, micro_op: int, writer: int, is_list_append: bool
 ) -> bool:
-    """Return whether the read ``m`` certainly saw its key as it was before ``writer`` wrote it."""
-    key = int(inferred.columns.key[m])
-    seen = describer.last_seen(m)
+    """Return whether a read certainly saw its key as it was before ``writer`` wrote it."""
+    key = int(inferred.columns.key[micro_op])
+    seen = describer.last_seen(micro_op)
     written = describer.writes(writer, key)
     if not written or (seen >= 0 and inferred.writes.repeated[seen]):
         return False
-    if lists or seen < 0:
-        return written[-1] not in describer.versions_read(m)
+    if is_list_append or seen < 0:
+        return written[-1] not in describer.versions_read(micro_op)
     # Go back through the register's versions, as long as each writer had read the one before.
     visited = {-1, _writer(inferred, seen)}
     while writer not in visited and (reads := describer.external_reads(writer, key)):
@@ -346,7 +352,7 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
 
 
 class _ReadFindings:
-    """Builds findings about single reads; the parameter ``m`` is the index of a micro-operation."""
+    """Builds findings about single reads; ``micro_op`` is the index of a micro-operation."""
 
     def __init__(self, inferred: Inferred, describer: TxnDescriber) -> None:
         self._inferred = inferred
@@ -360,22 +366,25 @@ class _ReadFindings:
         index of a micro-operation.
         """
         found = np.flatnonzero(self._inferred.problem_flags & bit)
-        for m in found[:EXAMPLES_MAX]:
-            yield describe(int(m))
+        for micro_op in found[:EXAMPLES_MAX]:
+            yield describe(int(micro_op))
 
-    def _row(self, m: int) -> int:
-        return int(self._inferred.writes.txn_of[m])
+    def _row(self, micro_op: int) -> int:
+        return int(self._inferred.writes.txn_of[micro_op])
 
-    def _describe_read(self, m: int, up_to: int | None = None) -> str:
-        key = self._describer.key(int(self._columns.key[m]))
-        return f"read {key} -> {self._describer.describe_read(m, up_to)}"
+    def _describe_read(self, micro_op: int, up_to: int | None = None) -> str:
+        key = self._describer.key(int(self._columns.key[micro_op]))
+        return f"read {key} -> {self._describer.describe_read(micro_op, up_to)}"
 
-    def _seen(self, m: int) -> list[int]:
-        return [int(v) for v in self._columns.seen[slice(*self._columns.seen_offset[m : m + 2])]]
+    def _seen(self, micro_op: int) -> list[int]:
+        return [
+            int(v)
+            for v in self._columns.seen[slice(*self._columns.seen_offset[micro_op : micro_op + 2])]
+        ]
 
     def _finding(
         self,
-        m: int,
+        micro_op: int,
         kind: str,
         rows: tuple[int, ...],
         action: str,
@@ -388,7 +397,7 @@ class _ReadFindings:
         if len(rows) > 1:
             description += f", but T2{other_action}"
             headline += f", but {self._describer.processes(rows[1])}{other_action}"
-        keys = {int(self._columns.key[m])}
+        keys = {int(self._columns.key[micro_op])}
         return Finding(
             kind=kind,
             txns=rows,
@@ -398,84 +407,90 @@ class _ReadFindings:
             elements=tuple(map(self._describer.value, versions)),
         )
 
-    def explain_garbage(self, m: int) -> Finding:
+    def explain_garbage(self, micro_op: int) -> Finding:
         writer = self._inferred.writes.writer
-        version = next(v for v in self._seen(m) if writer[v] < 0)
+        version = next(v for v in self._seen(micro_op) if writer[v] < 0)
         reason = f"nobody ever wrote {self._describer.value(version)}"
-        if self._describer.lacks_initial(m) or self._columns.values[version] is None:
+        if self._describer.lacks_initial(micro_op) or self._columns.values[version] is None:
             reason = (
-                f"it began as {self._describer.initial(int(self._columns.key[m]))}, and {reason}"
+                "it began as"
+                f" {self._describer.describe_initial(int(self._columns.key[micro_op]))},"
+                f" and {reason}"
             )
-        action = f"{self._describe_read(m, version)}, but {reason}"
-        return self._finding(m, "garbage-read", (self._row(m),), action, version)
+        action = f"{self._describe_read(micro_op, version)}, but {reason}"
+        return self._finding(micro_op, "garbage-read", (self._row(micro_op),), action, version)
 
-    def explain_aborted(self, m: int) -> Finding:
+    def explain_aborted(self, micro_op: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
         version, row = next(
             (v, self._row(int(writer[v])))
-            for v in self._seen(m)
+            for v in self._seen(micro_op)
             if writer[v] >= 0 and outcome[self._row(int(writer[v]))] == FAILED
         )
         return self._finding(
-            m,
+            micro_op,
             "G1a",
-            (self._row(m), row),
-            self._describe_read(m, version),
+            (self._row(micro_op), row),
+            self._describe_read(micro_op, version),
             version,
             other_action=f", which wrote {self._describer.value(version)}, had failed",
         )
 
-    def explain_intermediate(self, m: int) -> Finding:
-        version = self._describer.last_seen(m)
+    def explain_intermediate(self, micro_op: int) -> Finding:
+        version = self._describer.last_seen(micro_op)
         row = self._row(int(self._inferred.writes.writer[version]))
-        final = self._describer.value(self._describer.writes(row, int(self._columns.key[m]))[-1])
+        final = self._describer.value(
+            self._describer.writes(row, int(self._columns.key[micro_op]))[-1]
+        )
         return self._finding(
-            m,
+            micro_op,
             "G1b",
-            (self._row(m), row),
-            self._describe_read(m),
+            (self._row(micro_op), row),
+            self._describe_read(micro_op),
             other_action=f", which wrote {self._describer.value(version)},"
             f" went on to write {final}",
         )
 
-    def explain_internal(self, m: int) -> Finding:
-        before = self._describer.describe_own_prior_ops(m)
+    def explain_internal(self, micro_op: int) -> Finding:
+        before = self._describer.describe_own_prior_ops(micro_op)
         return self._finding(
-            m,
+            micro_op,
             "internal",
-            (self._row(m),),
-            f"{self._describe_read(m)}, although it had {before} in the same transaction",
+            (self._row(micro_op),),
+            f"{self._describe_read(micro_op)}, although it had {before} in the same transaction",
         )
 
     def own_writes_missed(self) -> Iterator[Finding]:
         """Yield findings for the first few reads that lack a write of their own transaction."""
         suspects = np.flatnonzero(self._inferred.problem_flags & INTERNAL)
-        missed = (m for m in suspects.tolist() if self._describer.misses_own_write(m))
-        for m in islice(missed, EXAMPLES_MAX):
-            yield replace(self.explain_internal(m), kind="read-your-writes-violation")
+        missed = (
+            micro_op for micro_op in suspects.tolist() if self._describer.misses_own_write(micro_op)
+        )
+        for micro_op in islice(missed, EXAMPLES_MAX):
+            yield replace(self.explain_internal(micro_op), kind="read-your-writes-violation")
 
-    def explain_future(self, m: int) -> Finding:
-        own = self._describer.writes(self._row(m), int(self._columns.key[m]))
-        version = next(v for v in own if v in self._seen(m))
+    def explain_future(self, micro_op: int) -> Finding:
+        own = self._describer.writes(self._row(micro_op), int(self._columns.key[micro_op]))
+        version = next(v for v in own if v in self._seen(micro_op))
         return self._finding(
-            m,
+            micro_op,
             "future-read",
-            (self._row(m),),
-            f"{self._describe_read(m, version)} before it wrote"
+            (self._row(micro_op),),
+            f"{self._describe_read(micro_op, version)} before it wrote"
             f" {self._describer.value(version)} itself",
         )
 
-    def explain_incompatible(self, m: int) -> Finding:
-        other = int(self._inferred.longest_read[self._columns.key[m]])
-        pairs = zip(self._seen(m), self._seen(other), strict=False)
+    def explain_incompatible(self, micro_op: int) -> Finding:
+        other = int(self._inferred.longest_read[self._columns.key[micro_op]])
+        pairs = zip(self._seen(micro_op), self._seen(other), strict=False)
         position, one, two = next(
             (number, one, two) for number, (one, two) in enumerate(pairs, start=1) if one != two
         )
         return self._finding(
-            m,
+            micro_op,
             "incompatible-order",
-            (self._row(m), self._row(other)),
-            self._describe_read(m, one),
+            (self._row(micro_op), self._row(other)),
+            self._describe_read(micro_op, one),
             one,
             two,
             other_action=f" read {self._describer.describe_read(other, two)}: the two lists"
@@ -483,17 +498,17 @@ class _ReadFindings:
             f" {self._describer.value(two)}",
         )
 
-    def explain_out_of_order(self, m: int) -> Finding:
-        key = int(self._columns.key[m])
-        row = self._row(m)
+    def explain_out_of_order(self, micro_op: int) -> Finding:
+        key = int(self._columns.key[micro_op])
+        row = self._row(micro_op)
         own = self._describer.writes(row, key)
-        later = int(self._columns.argument[m])
+        later = int(self._columns.argument[micro_op])
         earlier = own[own.index(later) - 1]
         one, two = self._describer.value(earlier), self._describer.value(later)
         wrong = "before" if self._inferred.position[earlier] >= 0 else "without"
         other = int(self._inferred.longest_read[key])
         return self._finding(
-            m,
+            micro_op,
             "incompatible-order",
             (row, self._row(other)),
             f"appended {one} to {self._describer.key(key)} and then {two}",
@@ -517,9 +532,9 @@ class _ReadFindings:
             & (np.diff(columns.seen_offset) > 1)
         )
         shown: set[int] = set()
-        for m in map(int, suspects):
-            key = int(columns.key[m])
-            seen = self._seen(m)
+        for micro_op in map(int, suspects):
+            key = int(columns.key[micro_op])
+            seen = self._seen(micro_op)
             if key in shown or len(set(seen)) == len(seen):
                 continue
             version = next(v for position, v in enumerate(seen) if v in seen[:position])
@@ -527,10 +542,11 @@ class _ReadFindings:
                 continue
             shown.add(key)
             yield self._finding(
-                m,
+                micro_op,
                 "duplicate-elements",
-                (self._row(m),),
-                f"{self._describe_read(m)}, which has {self._describer.value(version)} twice,"
+                (self._row(micro_op),),
+                f"{self._describe_read(micro_op)},"
+                f" which has {self._describer.value(version)} twice,"
                 " although it "
                 "was written only once",
                 version,

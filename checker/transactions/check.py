@@ -149,8 +149,10 @@ def columns_of(history: History, workload: str) -> TxnColumns:
     Raises:
         KeyError, MalformedHistory: As for ``check``.
     """
-    lists = WORKLOADS[workload].lists
-    return to_txn_columns(history.ops, lists=lists, initial=history.initial.contents)
+    is_list_append = WORKLOADS[workload].is_list_append
+    return to_txn_columns(
+        history.ops, is_list_append=is_list_append, initial=history.initial.contents
+    )
 
 
 def infer_dependencies(history: History, workload: str, assumed: KeyAssumptions | None) -> Inferred:
@@ -180,7 +182,7 @@ def analyze(
     result = _analyze_once(columns, kind, models, budget, assumed)
     if not result.ambiguity or not result.satisfies(models):
         return result
-    ambiguity = ambiguity_of(columns, result.inferred.writes, lists=kind.lists)
+    ambiguity = ambiguity_of(columns, result.inferred.writes, is_list_append=kind.is_list_append)
     tries_left: float = min(max(_STEPS_MAX // len(columns.f), _TRIES_MIN), _TRIES_MAX)
     broken: list[tuple[tuple[str, ...], Decisions]] = []
     cache: dict[bytes, bool] = {}
@@ -215,7 +217,7 @@ def analyze(
         always_ruled_out = frozenset.intersection(
             *(frozenset(ruled_out) for ruled_out, _ in broken)
         )
-        if kind.lists:  # The search assumed that all reads of a list agree on its order.
+        if kind.is_list_append:  # The search assumed that all reads of a list agree on its order.
             always_ruled_out &= frozenset(ruled_out_by(["incompatible-order"]))
         if ambiguity.is_complete and not always_ruled_out.isdisjoint(models):
             _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
@@ -252,13 +254,13 @@ def _analyze_once(
     infer = partial(_infer, kind=kind, assumed=assumed)
     inferred = infer(columns)
     graph = with_client_orders(inferred)
-    describer = TxnDescriber(inferred, lists=kind.lists)
+    describer = TxnDescriber(inferred, is_list_append=kind.is_list_append)
     cyclic = cyclic_edge_mask(graph)
     simple = list(non_cycle_findings(inferred, describer))
-    rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txns]
+    rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txn_count]
     # For registers, the stronger models have better evidence of their own.
-    if kind.lists or not implied_by("pram").isdisjoint(models):
-        simple += session_violations(inferred, describer, rows, lists=kind.lists)
+    if kind.is_list_append or not implied_by("pram").isdisjoint(models):
+        simple += session_violations(inferred, describer, rows, is_list_append=kind.is_list_append)
     cycles = find_cycles(
         graph,
         cyclic,
@@ -272,25 +274,33 @@ def _analyze_once(
         *(cycle_finding(cycle, describer) for cycle in simplify_cycles(cycles.found, columns)),
     ]
     if any(finding.kind == "fractured-read" for finding in findings):
-        vanished = find_vanishing_txns(inferred, describer, rows, tuple(findings), lists=kind.lists)
+        vanished = find_vanishing_txns(
+            inferred, describer, rows, tuple(findings), is_list_append=kind.is_list_append
+        )
         findings += islice(vanished, EXAMPLES_MAX)
     broken = ruled_out_by(finding.kind for finding in findings)
     # For registers only cycles count: a read that is wrong by itself says nothing about the order.
-    known_violated = broken if kind.lists else ruled_out_by(cycle.name for cycle in cycles.found)
-    orders = OrderSolver(inferred, graph, budget, lists=kind.lists, broken=known_violated)
+    known_violated = (
+        broken if kind.is_list_append else ruled_out_by(cycle.name for cycle in cycles.found)
+    )
+    orders = OrderSolver(
+        inferred, graph, budget, is_list_append=kind.is_list_append, broken=known_violated
+    )
     if cycles.undecided and budget.deadline():  # That no cycle was found then proves nothing.
         orders.answers = dict.fromkeys(IMPLIES, Solution.TIME_LIMIT) | orders.answers
     answers = {model: orders.answer(model) for model in models if model not in broken}
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
     if explain and (without_order or not frozenset(broken).isdisjoint(models)):
         budget = orders.budget = budget.for_evidence()
-    if explain and graph.txns <= _ALL_MODELS_TXNS_MAX and (broken or without_order):
+    if explain and graph.txn_count <= _ALL_MODELS_TXNS_MAX and (broken or without_order):
         others = (model for model in IMPLIES if model not in (*broken, *answers))
         answers |= {model: orders.answer(model, tries_cases=False) for model in others}
     for model in _weakest_without_order(orders, without_order):
         if explain:
             findings.append(
-                explain_no_order(model, inferred, describer, infer, budget, lists=kind.lists)
+                explain_no_order(
+                    model, inferred, describer, infer, budget, is_list_append=kind.is_list_append
+                )
             )
         else:
             findings.append(Finding(kind=ANOMALIES[model], txns=(), description=""))
@@ -310,7 +320,9 @@ def _analyze_once(
 
 
 def _infer(columns: TxnColumns, kind: HistoryKind, assumed: KeyAssumptions | None) -> Inferred:
-    inferred = infer_from_lists(columns) if kind.lists else infer_from_registers(columns, assumed)
+    inferred = (
+        infer_from_lists(columns) if kind.is_list_append else infer_from_registers(columns, assumed)
+    )
     if not kind.has_all_writes:
         # Any value may come from elsewhere, but a key that began with one cannot be empty.
         suspects = np.flatnonzero(inferred.problem_flags & GARBAGE)

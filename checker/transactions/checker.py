@@ -53,7 +53,7 @@ class TransactionChecker:
             for model, weaker in implied.items()
             if "read-uncommitted" in weaker and "strong-snapshot-isolation" not in weaker
         )
-        if WORKLOADS[self.workload].lists or not models:
+        if WORKLOADS[self.workload].is_list_append or not models:
             return None
         finals = final_reads_by_key(history)
         assumed = replace(self.assumed or KeyAssumptions(), final_reads=finals)

@@ -18,17 +18,17 @@ def dependency_graph(inferred: Inferred, history: History) -> nx.MultiDiGraph[in
     indices: list[int] = columns.index.tolist()
     arrays = (compact.src, compact.dst, compact.kind, compact.key)
     edges = list(zip(*(array.tolist() for array in arrays), strict=True))
-    auxiliary = nx.DiGraph([(src, dst) for src, dst, _, _ in edges if src >= compact.txns])
+    auxiliary = nx.DiGraph([(src, dst) for src, dst, _, _ in edges if src >= compact.txn_count])
 
     def transactions_at(node: int) -> list[int]:
-        if node < compact.txns:
+        if node < compact.txn_count:
             return [node]
-        return sorted(each for each in nx.descendants(auxiliary, node) if each < compact.txns)
+        return sorted(each for each in nx.descendants(auxiliary, node) if each < compact.txn_count)
 
     dependencies = dict.fromkeys(
         (indices[src], indices[row], EDGE_NAMES[kind], columns.keys[key])
         for src, dst, kind, key in edges
-        if src < compact.txns
+        if src < compact.txn_count
         for row in transactions_at(dst)
     )
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()

@@ -14,7 +14,7 @@ from hearsay.histories.formatting import join_names
 from hearsay.histories.notation import describe_key, describe_value, formatter_for_times
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
-_LIST_SHOWN: Final = 12
+_ELEMENTS_SHOWN: Final = 12
 """At most this many elements of a list are shown; earlier ones are cut off."""
 _STEPS_SHOWN: Final = 5
 """A transaction with more steps than this is shown with only its steps on the anomaly's keys."""
@@ -27,15 +27,17 @@ class TxnDescriber:
 
     Args:
         inferred: The history and its dependencies.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
     """
 
-    def __init__(self, inferred: Inferred, *, lists: bool) -> None:
+    def __init__(self, inferred: Inferred, *, is_list_append: bool) -> None:
         self._inferred = inferred
         self._columns: TxnColumns = inferred.columns
-        self._lists = lists
+        self._is_list_append = is_list_append
 
-    def txn(self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()) -> str:
+    def describe_txn(
+        self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()
+    ) -> str:
         """Describe a transaction, and add its outcome if that is failed or unknown.
 
         If ``keys`` is given, a long transaction is cut down to its steps on those keys.  A long
@@ -47,8 +49,8 @@ class TxnDescriber:
         micro_ops = self.micro_ops(row)
         shown: Sequence[int] = micro_ops
         if keys is not None and len(micro_ops) > _STEPS_SHOWN:
-            shown = [m for m in micro_ops if int(columns.key[m]) in keys]
-        steps = "; ".join(self._describe_micro_op(m, row, focus) for m in shown)
+            shown = [micro_op for micro_op in micro_ops if int(columns.key[micro_op]) in keys]
+        steps = "; ".join(self._describe_micro_op(micro_op, row, focus) for micro_op in shown)
         if len(shown) < len(micro_ops):
             steps += (
                 f"{'; ' if shown else ''}... ({len(micro_ops) - len(shown)} steps on other keys)"
@@ -62,7 +64,7 @@ class TxnDescriber:
     ) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
-        return f"op {op}, process {process}: {self.txn(row, keys, focus)}"
+        return f"op {op}, process {process}: {self.describe_txn(row, keys, focus)}"
 
     def processes(self, *rows: int) -> str:
         """Name the processes of transactions: ``process 3``, ``processes 0, 3 and 1``."""
@@ -72,16 +74,18 @@ class TxnDescriber:
     def micro_ops(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
 
-    def _describe_micro_op(self, m: int, row: int, focus: Container[int]) -> str:
+    def _describe_micro_op(self, micro_op: int, row: int, focus: Container[int]) -> str:
         columns = self._columns
-        key = describe_key(columns.keys[columns.key[m]])
-        if columns.f[m] != READ:
-            verb = "append" if self._lists else "write"
-            return f"{verb} {key} {self.value(int(columns.argument[m]))}"
+        key = describe_key(columns.keys[columns.key[micro_op]])
+        if columns.f[micro_op] != READ:
+            verb = "append" if self._is_list_append else "write"
+            return f"{verb} {key} {self.value(int(columns.argument[micro_op]))}"
         if columns.outcome[row] != OK:
             return f"read {key}"
-        up_to = next((v for v in self.versions_read(m)[:-_LIST_SHOWN] if v in focus), None)
-        return f"read {key} -> {self.describe_read(m, up_to)}"
+        up_to = next(
+            (v for v in self.versions_read(micro_op)[:-_ELEMENTS_SHOWN] if v in focus), None
+        )
+        return f"read {key} -> {self.describe_read(micro_op, up_to)}"
 
     def key(self, key: int) -> str:
         """Return a key's name for use in a sentence: "x", but "key 3", lest 3 look like a value."""
@@ -91,107 +95,130 @@ class TxnDescriber:
     def value(self, version: int) -> str:
         return describe_value(self._columns.values[version])
 
-    def describe_read(self, m: int, up_to: int | None = None) -> str:
-        """Describe what the read ``m`` saw: ``[1 2]``, ``3``, ``nil``.
+    def describe_read(self, micro_op: int, up_to: int | None = None) -> str:
+        """Describe what the read ``micro_op`` saw: ``[1 2]``, ``3``, ``nil``.
 
         A long list loses its beginning. ``up_to`` is the version of an element of interest; at
         most two more are shown after it. If that element is 7, the text ends in ``7 8 9 ...]``.
         """
         columns = self._columns
-        versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
-        if not self._lists or self.lacks_initial(m):
-            return self.value(versions[0]) if versions else self.initial(int(columns.key[m]))
-        initial = columns.initial[columns.key[m]]
+        versions = columns.seen[
+            columns.seen_offset[micro_op] : columns.seen_offset[micro_op + 1]
+        ].tolist()
+        if not self._is_list_append or self.lacks_initial(micro_op):
+            return (
+                self.value(versions[0])
+                if versions
+                else self.describe_initial(int(columns.key[micro_op]))
+            )
+        initial = columns.initial[columns.key[micro_op]]
         first = initial if isinstance(initial, tuple) else ()
         end = versions.index(up_to) + 3 if up_to in versions else len(versions)
         elements = [*first, *(columns.values[version] for version in versions[:end])]
-        shown = [describe_value(element) for element in elements[-_LIST_SHOWN:]]
-        if len(elements) > _LIST_SHOWN:
+        shown = [describe_value(element) for element in elements[-_ELEMENTS_SHOWN:]]
+        if len(elements) > _ELEMENTS_SHOWN:
             shown.insert(0, "...")
         if end < len(versions):
             shown.append("...")
         return f"[{' '.join(shown)}]"
 
-    def initial(self, key: int) -> str:
+    def describe_initial(self, key: int) -> str:
         """Describe what a key held before all transactions: ``nil``, ``0``, ``[]``."""
         value = self._columns.initial[key]
-        return "[]" if self._lists and value is None else describe_value(value)
+        return "[]" if self._is_list_append and value is None else describe_value(value)
 
-    def lacks_initial(self, m: int) -> bool:
-        """Return whether the read ``m`` saw a list without the initial elements."""
+    def lacks_initial(self, micro_op: int) -> bool:
+        """Return whether the read ``micro_op`` saw a list without the initial elements."""
         # ``TxnColumns`` stores such a list as one element.
-        version = self.last_seen(m)
-        return self._lists and version >= 0 and isinstance(self._columns.values[version], tuple)
+        version = self.last_seen(micro_op)
+        return (
+            self._is_list_append
+            and version >= 0
+            and isinstance(self._columns.values[version], tuple)
+        )
 
-    def length(self, m: int) -> int:
-        """Return the length of the list that read ``m`` saw; for a register 1, or 0 for nil."""
-        return int(self._columns.seen_offset[m + 1] - self._columns.seen_offset[m])
+    def length(self, micro_op: int) -> int:
+        """Return the length of the list that a read saw; for a register 1, or 0 for nil."""
+        return int(self._columns.seen_offset[micro_op + 1] - self._columns.seen_offset[micro_op])
 
-    def last_seen(self, m: int) -> int:
-        """Return the version that read ``m`` saw; for a list, that of its last element.
+    def last_seen(self, micro_op: int) -> int:
+        """Return the version that read ``micro_op`` saw; for a list, that of its last element.
 
         Return -1 if the read saw nil or an empty list.
         """
-        start, end = self._columns.seen_offset[m], self._columns.seen_offset[m + 1]
+        start, end = self._columns.seen_offset[micro_op], self._columns.seen_offset[micro_op + 1]
         return int(self._columns.seen[end - 1]) if end > start else -1
 
-    def versions_read(self, m: int) -> list[int]:
-        """Return the versions that the read ``m`` saw."""
+    def versions_read(self, micro_op: int) -> list[int]:
+        """Return the versions that the read ``micro_op`` saw."""
         columns = self._columns
-        return [int(v) for v in columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]]]
+        return [
+            int(v)
+            for v in columns.seen[columns.seen_offset[micro_op] : columns.seen_offset[micro_op + 1]]
+        ]
 
     def writes(self, row: int, key: int) -> list[int]:
         """Return the versions of ``key`` that a transaction wrote, in order."""
         columns = self._columns
         return [
-            int(columns.argument[m])
-            for m in self.micro_ops(row)
-            if columns.f[m] != READ and columns.key[m] == key
+            int(columns.argument[micro_op])
+            for micro_op in self.micro_ops(row)
+            if columns.f[micro_op] != READ and columns.key[micro_op] == key
         ]
 
     def describe_write(self, row: int, key: int) -> str:
         """Describe the last write of a transaction to ``key``: ``wrote 4``, ``appended 4``."""
-        verb = "appended" if self._lists else "wrote"
+        verb = "appended" if self._is_list_append else "wrote"
         return f"{verb} {self.value(self.writes(row, key)[-1])}"
 
-    def describe_own_prior_ops(self, m: int) -> str:
-        """Describe what the same transaction had done to the key of read ``m`` before that read.
+    def describe_own_prior_ops(self, micro_op: int) -> str:
+        """Describe what the same transaction had done to the key of a read before that read.
 
         Example: ``read x -> [1] and then appended 2``.
         """
         columns = self._columns
         phrases = list[str]()
-        key = int(columns.key[m])
-        row = int(self._inferred.writes.txn_of[m])
-        for before in range(m - 1, int(columns.offset[row]) - 1, -1):
+        key = int(columns.key[micro_op])
+        row = int(self._inferred.writes.txn_of[micro_op])
+        for before in range(micro_op - 1, int(columns.offset[row]) - 1, -1):
             if columns.key[before] != key:
                 continue
             if columns.f[before] == READ:
                 phrases.insert(0, f"read {self.key(key)} -> {self.describe_read(before)}")
                 break
-            verb = "appended" if self._lists else "written"
+            verb = "appended" if self._is_list_append else "written"
             phrases.insert(0, f"{verb} {self.value(int(columns.argument[before]))}")
-            if not self._lists:
+            if not self._is_list_append:
                 break
         return " and then ".join(phrases)
 
-    def misses_own_write(self, m: int) -> bool:
-        """Return whether the read ``m`` lacks what its transaction had written to the key."""
+    def misses_own_write(self, micro_op: int) -> bool:
+        """Return whether a read lacks what its transaction had written to the key."""
         columns = self._columns
-        before = slice(int(columns.offset[self._inferred.writes.txn_of[m]]), m)
-        is_own = (columns.f[before] != READ) & (columns.key[before] == columns.key[m])
+        before = slice(int(columns.offset[self._inferred.writes.txn_of[micro_op]]), micro_op)
+        is_own = (columns.f[before] != READ) & (columns.key[before] == columns.key[micro_op])
         own = columns.argument[before][is_own].tolist()
-        return not Counter(own if self._lists else own[-1:]) <= Counter(self.versions_read(m))
+        return not Counter(own if self._is_list_append else own[-1:]) <= Counter(
+            self.versions_read(micro_op)
+        )
 
     def external_reads(self, row: int, key: int) -> list[int]:
         """Return the micro-operations in which a transaction read ``key`` before writing it."""
         columns, external = self._columns, self._inferred.external
-        return [m for m in self.micro_ops(row) if external[m] and columns.key[m] == key]
+        return [
+            micro_op
+            for micro_op in self.micro_ops(row)
+            if external[micro_op] and columns.key[micro_op] == key
+        ]
 
     def all_reads(self, row: int, key: int) -> list[int]:
         """Return all reads of ``key`` in one transaction, even those that follow its own writes."""
         columns = self._columns
-        return [m for m in self.micro_ops(row) if columns.f[m] == READ and columns.key[m] == key]
+        return [
+            micro_op
+            for micro_op in self.micro_ops(row)
+            if columns.f[micro_op] == READ and columns.key[micro_op] == key
+        ]
 
     def dependency(self, step: Step, names: Sequence[str]) -> str:
         """Explain one edge of a cycle in a sentence: ``T1 must precede T2: ...``.
@@ -220,7 +247,7 @@ class TxnDescriber:
         key = self.key(step.key)
         later = self.writes(step.dst, step.key)
         earlier = self.writes(step.src, step.key)
-        if self._lists:
+        if self._is_list_append:
             seen = [v for v in later if self._inferred.position[v] >= 0]
             if not seen:
                 return (
@@ -235,7 +262,7 @@ class TxnDescriber:
                 f"{other} appended {self.value(seen[0])} to {key} after {one} appended "
                 f"{self.value(before)}, as {self._describe_longest_read(step.key, seen[0])} shows"
             )
-        seen = [self.last_seen(m) for m in self.all_reads(step.dst, step.key)]
+        seen = [self.last_seen(micro_op) for micro_op in self.all_reads(step.dst, step.key)]
         version = next((v for v in earlier if v in seen), earlier[-1])
         old, new = self.value(version), self.value(later[-1])
         if self._has_read(step.dst, step.key, version):
@@ -251,15 +278,21 @@ class TxnDescriber:
 
     def _describe_wr(self, step: Step, one: str, other: str) -> str:
         written = self.writes(step.src, step.key)
-        for m in self.all_reads(step.dst, step.key):
-            own = self.writes(step.dst, step.key) if self._lists else ()
-            version = next((v for v in self.versions_read(m)[::-1] if v not in own), -1)
+        for micro_op in self.all_reads(step.dst, step.key):
+            own = self.writes(step.dst, step.key) if self._is_list_append else ()
+            version = next((v for v in self.versions_read(micro_op)[::-1] if v not in own), -1)
             if version in written:
                 whose = f"which {one} wrote"
-                if self._lists:
-                    last = "last element" if version == self.last_seen(m) else self.value(version)
+                if self._is_list_append:
+                    last = (
+                        "last element"
+                        if version == self.last_seen(micro_op)
+                        else self.value(version)
+                    )
                     whose = f"whose {last} was appended by {one}"
-                return f"{other} read {self.key(step.key)} -> {self.describe_read(m)}, {whose}"
+                return (
+                    f"{other} read {self.key(step.key)} -> {self.describe_read(micro_op)}, {whose}"
+                )
         raise AssertionError(f"no read justifies the wr edge {step}")
 
     def describe_rw(self, step: Step, one: str, other: str) -> tuple[str, str]:
@@ -269,10 +302,10 @@ class TxnDescriber:
         """
         later = self.writes(step.dst, step.key)
         key = self.key(step.key)
-        for m in self.external_reads(step.src, step.key):
-            version = self.last_seen(m)
-            read = f"{one} read {key} -> {self.describe_read(m)}"
-            if self._lists:
+        for micro_op in self.external_reads(step.src, step.key):
+            version = self.last_seen(micro_op)
+            read = f"{one} read {key} -> {self.describe_read(micro_op)}"
+            if self._is_list_append:
                 at = int(self._inferred.position[version]) if version >= 0 else -1
                 missed = [v for v in later if self._inferred.position[v] > at]
                 unseen = [v for v in later if self._inferred.position[v] < 0]
@@ -292,24 +325,25 @@ class TxnDescriber:
         raise AssertionError(f"no read justifies the rw edge {step}")
 
     def _describe_longest_read(self, key: int, version: int) -> str:
-        m = int(self._inferred.longest_read[key])
-        op = self._columns.index[self._inferred.writes.txn_of[m]]
-        return f"the read of {self.key(key)} -> {self.describe_read(m, version)} in op {op}"
+        micro_op = int(self._inferred.longest_read[key])
+        op = self._columns.index[self._inferred.writes.txn_of[micro_op]]
+        return f"the read of {self.key(key)} -> {self.describe_read(micro_op, version)} in op {op}"
 
     def _has_read(self, row: int, key: int, version: int) -> bool:
-        return any(self.last_seen(m) == version for m in self.all_reads(row, key))
+        return any(self.last_seen(micro_op) == version for micro_op in self.all_reads(row, key))
 
     def legend(
         self, rows: Iterable[int], keys: Container[int] | None = None, focus: Container[int] = ()
     ) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 
-        ``keys`` and ``focus`` say what to show of long transactions and lists; see ``txn``.
+        ``keys`` and ``focus`` say what to show of long transactions and lists; see
+        ``describe_txn``.
         """
         for number, row in enumerate(rows, start=1):
             yield f"T{number} = {self.label(row, keys, focus)}"
 
-    def cycle(self, steps: Sequence[Step]) -> Iterator[str]:
+    def describe_cycle(self, steps: Sequence[Step]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""
         yield from self.legend((step.src for step in steps), {step.key for step in steps})
         name = {step.src: f"T{number}" for number, step in enumerate(steps, start=1)}

@@ -13,21 +13,21 @@ class HistoryKind:
     """A kind of transactional history.
 
     Attributes:
-        lists: True if reads return lists, and each write appends one element.
+        is_list_append: True if reads return lists, and each write appends one element.
         has_all_writes: True if every write is in the history. If not, a value that nobody wrote is
             not an anomaly, since it may come from elsewhere.
     """
 
-    lists: bool
+    is_list_append: bool
     has_all_writes: bool
 
 
 WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
     {
-        "append": HistoryKind(lists=True, has_all_writes=True),
-        "list-append": HistoryKind(lists=True, has_all_writes=True),
-        "wr": HistoryKind(lists=False, has_all_writes=True),
-        "rw-register": HistoryKind(lists=False, has_all_writes=False),
+        "append": HistoryKind(is_list_append=True, has_all_writes=True),
+        "list-append": HistoryKind(is_list_append=True, has_all_writes=True),
+        "wr": HistoryKind(is_list_append=False, has_all_writes=True),
+        "rw-register": HistoryKind(is_list_append=False, has_all_writes=False),
     }
 )
 """The kind of history for each workload name.

@@ -50,7 +50,7 @@ class _RegisterSession:
 
 
 def session_violations(
-    inferred: Inferred, describer: TxnDescriber, rows: Iterable[int], *, lists: bool
+    inferred: Inferred, describer: TxnDescriber, rows: Iterable[int], *, is_list_append: bool
 ) -> Iterator[Finding]:
     """Yield the first violation of each session guarantee by each process on each key.
 
@@ -58,7 +58,7 @@ def session_violations(
         inferred: The history.
         describer: The helper that describes transactions in text.
         rows: The transactions to examine, in ascending order.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
 
     Cost: linear in the micro-operations of ``rows``.
     """
@@ -74,7 +74,7 @@ def session_violations(
                 continue
             violations = (
                 _list_violations(inferred, describer, row, key, sessions[process, key])
-                if lists
+                if is_list_append
                 else _register_violations(inferred, describer, row, key, superseded[process, key])
             )
             for guarantee, before, description in violations:

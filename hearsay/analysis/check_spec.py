@@ -462,7 +462,9 @@ def _configure_checker(
 
 
 def _configure_txn_checker(checker: TransactionChecker, requested: CheckOptions) -> Checker:
-    if (requested.sequential_keys or requested.linearizable_keys) and KINDS[checker.workload].lists:
+    if (requested.sequential_keys or requested.linearizable_keys) and KINDS[
+        checker.workload
+    ].is_list_append:
         raise BadInput(
             "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
             "the order of writes anyway"

@@ -49,14 +49,14 @@ def write_atomically(path: Path, data: bytes) -> None:
         temporary.unlink(missing_ok=True)
 
 
-def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> Value:
-    """Decode a JSON file as the type ``kind``.
+def read_json(path: Path, value_type: type[Value], version_max: int | None = None) -> Value:
+    """Decode a JSON file as the type ``value_type``.
 
     Raises ``BadInput`` if the file is missing or malformed, or if its ``schema_version`` is above
     ``version_max``.
     """
     try:
-        value = msgspec.json.decode(path.read_bytes(), type=kind)
+        value = msgspec.json.decode(path.read_bytes(), type=value_type)
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror}") from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -15,17 +15,17 @@ from hearsay.nemesis.trigger import ChangesFile, Trigger, TriggerEvent
 class FaultTime:
     """The start of a scheduled fault, counted from the start of the run, and its duration.
 
-    With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats`` the fault before it,
-    it begins to wait only when that is over.  The last two fields are
+    With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats_previous`` the fault
+    before it, it begins to wait only when that is over.  The last two fields are
     ``TimedFault.waits`` and ``TimedFault.holds``.
     """
 
     at: Nanos
     duration: Nanos
     trigger: Trigger | None = None
-    repeats: bool = False
-    waits: bool = False
-    holds: bool = False
+    repeats_previous: bool = False
+    waits_for_recovery: bool = False
+    holds_until_reaction: bool = False
 
 
 class FaultQueue:
@@ -54,7 +54,7 @@ class FaultQueue:
         assert not self.faults or self.faults[-1].at <= fault.at, fault
         self._remaining.add(number := len(self.faults))
         self.faults.append(fault)
-        if not fault.repeats:
+        if not fault.repeats_previous:
             heapq.heappush(self._to_arm if fault.trigger else self._timed, (fault.at, number))
 
     def fire_triggers(self, event: TriggerEvent, now_ns: int) -> bool:
@@ -90,7 +90,7 @@ class FaultQueue:
 
     def arm_repetition(self, number: int, now_ns: int) -> None:
         """Note that a fault is being undone or was left out, so that its repetition may wait."""
-        if number + 1 < len(self.faults) and self.faults[number + 1].repeats:
+        if number + 1 < len(self.faults) and self.faults[number + 1].repeats_previous:
             heapq.heappush(self._to_arm, (Nanos(now_ns), number + 1))
 
     def pop_expired(self, now_ns: int) -> Iterator[tuple[int, str]]:

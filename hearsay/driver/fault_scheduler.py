@@ -37,10 +37,12 @@ class FaultScheduler:
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
-        nodes = [f"n{number}" for number in range(options.nodes_count)]
+        nodes = [f"n{number}" for number in range(options.node_count)]
         self.failover = FailoverTracker(nodes, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
-        if options.keeps_durations or any(fault.waits or fault.holds for fault in faults):
+        if options.late_faults_keep_duration or any(
+            fault.waits_for_recovery or fault.holds_until_reaction for fault in faults
+        ):
             self._pacer = Pacer(faults, self.failover, options)
         self.queue = FaultQueue(() if self._pacer else faults)
         self._faults = faults
@@ -107,7 +109,7 @@ class FaultScheduler:
         elapsed_ns = began.time - self.start
         self.failover.record_fault(began)
         self.failover.reset(elapsed_ns, next_op)
-        if not self._faults[fault].holds:
+        if not self._faults[fault].holds_until_reaction:
             heapq.heappush(self._undo_due, (self._pending_undo_at, fault))
         if (cause := self.queue.trigger_events.get(fault)) is not None:
             event, time = cause
@@ -116,18 +118,18 @@ class FaultScheduler:
             began = structs.replace(began, detail="; ".join(filter(None, details)))
         self._outbox.journal(began)
 
-    def record_miss(self, fault: int, reason: str, now: Nanos) -> None:
-        self._journal_miss(fault, reason, now)
-        self.queue.arm_repetition(fault, now - self.start)
+    def record_miss(self, fault_index: int, reason: str, now: Nanos) -> None:
+        self._journal_miss(fault_index, reason, now)
+        self.queue.arm_repetition(fault_index, now - self.start)
 
     def record_end(
-        self, fault: int, evidence: str, effect: bool | None, now: Nanos, next_op: int
+        self, fault_index: int, evidence: str, took_effect: bool | None, now: Nanos, next_op: int
     ) -> None:
-        del self.failover.active[fault]
+        del self.failover.active[fault_index]
         self.failover.reset(now - self.start, next_op)
-        ended = FaultEnded(time=now, fault=fault, evidence=evidence, effect=effect)
-        successor = self.failover.successors.get(fault, UNSET)
-        failover_ns = self.failover.failovers_ns.get(fault, UNSET)
+        ended = FaultEnded(time=now, fault=fault_index, evidence=evidence, effect=took_effect)
+        successor = self.failover.successors.get(fault_index, UNSET)
+        failover_ns = self.failover.failovers_ns.get(fault_index, UNSET)
         self._outbox.journal(structs.replace(ended, successor=successor, failover_ns=failover_ns))
 
     def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
@@ -145,9 +147,11 @@ class FaultScheduler:
 
     def _stop_holding(self, number: int, now: Nanos) -> None:
         """Give a fault that awaits a reaction the duration that it has had."""
-        if (fault := self.queue.faults[number]).holds:
+        if (fault := self.queue.faults[number]).holds_until_reaction:
             duration = Nanos(now - self.start - fault.at)
-            self.queue.faults[number] = replace(fault, duration=duration, holds=False)
+            self.queue.faults[number] = replace(
+                fault, duration=duration, holds_until_reaction=False
+            )
 
     def _inject(self, at: Nanos, number: int, now: Nanos) -> None:
         duration = self._faults[number].duration
@@ -163,5 +167,5 @@ class FaultScheduler:
         self._nemesis_step = step
         self._outbox.add(step)
 
-    def _journal_miss(self, fault: int, reason: str, now: Nanos) -> None:
-        self._outbox.journal(Note(time=now, text=reason, fault=fault))
+    def _journal_miss(self, fault_index: int, reason: str, now: Nanos) -> None:
+        self._outbox.journal(Note(time=now, text=reason, fault=fault_index))

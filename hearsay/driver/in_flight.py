@@ -39,7 +39,7 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
         """Return the earliest stored deadline, if any; its call may have completed already."""
         return self._deadlines[0][1].deadline if self._deadlines else None
 
-    def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
+    def pop_overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
         """Yield the calls whose deadline has passed; forget the deadlines of completed calls."""
         while self._deadlines:
             process, call = self._deadlines[0]

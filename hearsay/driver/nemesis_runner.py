@@ -77,7 +77,7 @@ class NemesisRunner:
                         for number in tuple(self._injected):  # One by one, to learn what each did.
                             await self._undo(number)
                 evidence = await self._heal()
-                effective = [number for number, it in self._injected.items() if it.effect]
+                effective = [number for number, it in self._injected.items() if it.took_effect]
                 self._injected.clear()
                 self._apply_effects(self._driver.record_healing(evidence, self._now(), effective))
             case _:
@@ -126,7 +126,7 @@ class NemesisRunner:
             raise
         except _NON_FATAL_ERRORS as error:
             if isinstance(error, ProcessFailed):  # The fault had ended a node that does not return.
-                self._injected[number] = replace(self._injected[number], effect=True)
+                self._injected[number] = replace(self._injected[number], took_effect=True)
             self._apply_effects(
                 self._driver.record_failed_undo(
                     f"undoing fault {number} failed: {_format_error(error)}", self._now()

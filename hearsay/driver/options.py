@@ -18,34 +18,35 @@ class DriverOptions:
 
     Attributes:
         concurrency: The number of workers, and so the largest number of calls in flight.
-        nodes_count: The number of nodes. Worker w first contacts node ``w % nodes_count``.
+        node_count: The number of nodes. Worker w first contacts node ``w % node_count``.
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
         recovery_max: Limit from healing until the system serves, and all nodes agree.
-        quiet: If not 0, the pause without calls before the final reads.
+        final_pause: If not 0, the pause without calls before the final reads.
         final_max: Limit for the final reads.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
-        reaction_max_ns: A paced fault waits at least this long for the system's reaction.
+        reaction_wait_ns: A paced fault waits at least this long for the system's reaction.
         failover_max_ns: If not 0, it may wait this long for a failover, even beyond ``time_limit``.
         awaits_failover: False if the system has no automatic failover.
-        keeps_durations: True if a fault that begins late must still last as long as planned.
+        late_faults_keep_duration: True if a fault that begins late must still last as long as
+            planned.
     """
 
     concurrency: int
-    nodes_count: int
+    node_count: int
     time_limit: Nanos
     operation_timeout: Nanos
     recovery_max: Nanos = RECOVERY_MAX
-    quiet: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    final_pause: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     final_max: Nanos = FINAL_MAX
     reconnect_ops: int = 0
-    reaction_max_ns: int = 0
+    reaction_wait_ns: int = 0
     failover_max_ns: int = 0
     awaits_failover: bool = True
-    keeps_durations: bool = False
+    late_faults_keep_duration: bool = False
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self
-        assert self.nodes_count > 0, self
+        assert self.node_count > 0, self
         assert self.operation_timeout > 0, self

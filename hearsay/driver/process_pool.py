@@ -45,7 +45,7 @@ class ProcessPool:
     def node_index(self, process: ProcessId) -> int:
         """Return the number of the node that ``process`` contacts."""
         worker = process % self._options.concurrency
-        return (self.first_node + worker) % self._options.nodes_count
+        return (self.first_node + worker) % self._options.node_count
 
     def all_busy_ns(self, now: Nanos) -> int:
         """Return for how long in total no process was free."""

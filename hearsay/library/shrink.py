@@ -190,8 +190,8 @@ def _load_original(run: RunDirectory) -> tuple[RunSpec, Candidate]:
         Candidate(
             steps=schedule.fault_steps,
             time_ns=max(round(options.time_s * 1e9), schedule.steps[-1].at_ns),
-            clients=options.concurrency,
-            nodes=options.nodes,
+            client_count=options.concurrency,
+            node_count=options.nodes,
         ),
     )
 
@@ -278,8 +278,8 @@ class _BestRunStore:
         """Store what the search has found, and return its state."""
         state = replace(self._state, errors=tuple(trials.errors))
         if (best := search.best) is not None:
-            fresh = search.counts_for(best, fresh=True)
-            counts = search.counts_for(best, fresh=bool(fresh.completed))
+            fresh = search.counts_for(best, is_fresh=True)
+            counts = search.counts_for(best, is_fresh=bool(fresh.completed))
             options = trials.failed[best].read_record().options
             test = pytest_file(
                 options, best, state.anomaly, counts, repository_root() or Path.cwd()
@@ -362,7 +362,9 @@ def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> b
     system = spec.system
     sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
     is_fixed = system.roles or overrides(system, "address")
-    if candidate.nodes != original.nodes and (is_fixed or candidate.nodes not in sizes):
+    if candidate.node_count != original.node_count and (
+        is_fixed or candidate.node_count not in sizes
+    ):
         return False
     new, old = (set(names_in(step.fault for step in it.steps)) for it in (candidate, original))
     if not all(map(system.campaign.allows, new - old)):

@@ -49,7 +49,7 @@ WATCH_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
 
 REBOOTSTRAP_AFTER_S: Final = 6.0
-"""The seconds for which no node of a healed cluster may be ready before it is bootstrapped again."""
+"""The seconds after which a healed cluster without a ready node is bootstrapped again."""
 
 DEGRADED_RECOVERY_TIMEOUT_S: Final = 4.0
 """The seconds that the others get to recover if a node is dead for good."""

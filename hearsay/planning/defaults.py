@@ -52,8 +52,8 @@ def with_defaults(
     elif isinstance(workload, str) and (
         defaults := system.defaults.options.get(stock_name(workload))
     ):
-        texts = explicit.pop("options", None) or explicit.get("option")
-        given = parse_options({"workload": workload, "option": texts})
+        raw_workload_options = explicit.pop("options", None) or explicit.get("option")
+        given = parse_options({"workload": workload, "option": raw_workload_options})
         explicit["option"] = {**defaults, **given.get("workload_options", {})}
     nodes = count_nodes(system, explicit.get("nodes"))
     if isinstance(explicit.get("concurrency"), str):  # It may be a multiple of the nodes.

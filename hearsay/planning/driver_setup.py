@@ -57,17 +57,17 @@ def make_driver(
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
-            nodes_count=options.nodes,
+            node_count=options.nodes,
             time_limit=time_limit,
             operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
-            quiet=Nanos(round(workload.quiet_s * 1e9) if has_final_reads else 0),
+            final_pause=Nanos(round(workload.quiet_s * 1e9) if has_final_reads else 0),
             recovery_max=recovery_max,
             reconnect_ops=client_options_of(options).reconnect_ops,
             # A fault must outlast ``stall_max_s`` to reveal a stall.
-            reaction_max_ns=round(1.5e9 * (options.stall_max_s or 0)),
+            reaction_wait_ns=round(1.5e9 * (options.stall_max_s or 0)),
             failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
-            keeps_durations=options.fault_time is not None,
+            late_faults_keep_duration=options.fault_time is not None,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script

@@ -11,10 +11,10 @@ from hearsay.system_under_test.system import System
 
 def command_for(options: RunOptions, system: System) -> str:
     """Return the command that repeats a run of ``system``, which has the run's settings."""
-    return options.command(explicit=overridden_defaults(options, system))
+    return options.command(explicit=explicit_options(options, system))
 
 
-def overridden_defaults(options: RunOptions, system: System) -> Collection[str]:
+def explicit_options(options: RunOptions, system: System) -> Collection[str]:
     """Return the names of options that a repetition must state, even if they look like defaults."""
-    in_file = () if options.schedule is None else ("faults",)
-    return defaults_of(system, options.nodes).keys() - in_file
+    set_by_schedule_file = () if options.schedule is None else ("faults",)
+    return defaults_of(system, options.nodes).keys() - set_by_schedule_file

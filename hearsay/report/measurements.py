@@ -80,12 +80,12 @@ def _quantiles(latency: Int64s) -> tuple[Nanos, ...] | None:
     return tuple(Nanos(int(value)) for value in quantiles)
 
 
-def bucket_width_ns(span_ns: int, ops: int) -> int:
+def bucket_width_ns(span_ns: int, op_count: int) -> int:
     """Choose the width of a chart's time buckets, given the run's length and its number of ops.
 
     The width is in nanoseconds, and is 1, 2 or 5 times a power of ten.
     """
-    buckets = min(max(ops // OPS_PER_BUCKET, BUCKETS_MIN), BUCKETS_MAX)
+    buckets = min(max(op_count // OPS_PER_BUCKET, BUCKETS_MIN), BUCKETS_MAX)
     min_width_ns = max(1, -(-span_ns // buckets))
     power = 1
     while power * 10 <= min_width_ns:

@@ -283,10 +283,10 @@ _COLOURS: Final = {
 }
 
 
-def _colour_of(kind: str, *, cuts: bool) -> str:
+def _colour_of(kind: str, *, cuts_links: bool) -> str:
     """Return the name of the colour that a kind of fault is drawn in."""
     effects = effects_of(kind)
-    otherwise = "cut" if cuts else "other"
+    otherwise = "cut" if cuts_links else "other"
     return next((name for name, flags in _COLOURS.items() if effects & flags), otherwise)
 
 
@@ -326,7 +326,7 @@ def _fault_payload(number: int, fault: FaultWindow, end_ns: int) -> dict[str, Js
         "cuts": [[link.source, link.target] for link in cuts],
         "degrades": shorten(degradation),
         "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
-        "colour": _colour_of(fault.kind, cuts=bool(cuts) and not degradation),
+        "colour": _colour_of(fault.kind, cuts_links=bool(cuts) and not degradation),
     }
 
 

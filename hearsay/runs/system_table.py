@@ -105,13 +105,13 @@ class Bug:
     only_live: bool = False
 
 
-def check_nodes(system: str, nodes: int) -> None:
+def check_nodes(system: str, node_count: int) -> None:
     """Raise ``BadInput`` if ``system`` cannot have that many nodes."""
     entry = SYSTEMS.get(system)
-    if entry and entry.nodes_max and nodes > entry.nodes_max:
+    if entry and entry.nodes_max and node_count > entry.nodes_max:
         raise BadOption(
             "--nodes",
-            f"{nodes} is too many for {system}, which has at most {entry.nodes_max};"
+            f"{node_count} is too many for {system}, which has at most {entry.nodes_max};"
             " other systems (--system) may have more",
         )
 

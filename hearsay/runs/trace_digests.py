@@ -23,7 +23,7 @@ def write_trace_digests(run: RunDirectory) -> None:
         EnvironmentFailure: A file cannot be read or written.
     """
     with wrap_os_errors(run.path):
-        digests = {node: _digest(path) for node, path in _trace_files(run).items()}
+        digests = {node: _blake2b_digest(path) for node, path in _trace_files(run).items()}
         run.trace_digests.write_bytes(msgspec.json.encode(digests) + b"\n")
 
 
@@ -43,7 +43,7 @@ def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     digests = read_json(run.trace_digests, dict[str, str])
     traces = _trace_files(run)
     for name, digest in digests.items():
-        if name in names and (name not in traces or _digest(traces[name]) != digest):
+        if name in names and (name not in traces or _blake2b_digest(traces[name]) != digest):
             yield name
 
 
@@ -51,6 +51,6 @@ def _trace_files(run: RunDirectory) -> dict[str, Path]:
     return run.traces() | {path.name: path for path in run.partial_traces().values()}
 
 
-def _digest(path: Path) -> str:
+def _blake2b_digest(path: Path) -> str:
     with path.open("rb") as file:
         return file_digest(file, "blake2b").hexdigest()[:32]

@@ -53,8 +53,8 @@ class Candidate:
 
     steps: tuple[TimedFault, ...]
     time_ns: int
-    clients: int
-    nodes: int
+    client_count: int
+    node_count: int
 
     @property
     def schedule(self) -> Schedule:
@@ -63,7 +63,7 @@ class Candidate:
     @property
     def size(self) -> tuple[int, ...]:
         """Return the key by which candidates are ordered; their faults matter most."""
-        return *self.severity, self.nodes, self.time_ns, self.clients
+        return *self.severity, self.node_count, self.time_ns, self.client_count
 
     @property
     def severity(self) -> tuple[int, int]:
@@ -191,11 +191,11 @@ def _refinements(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
                 _with_step(failed, index, structs.replace(step, fault=kill)),
             )
     for nodes in (1, 2, NODES_MIN):
-        if nodes < failed.nodes and (nodes >= NODES_MIN or _needs_no_replicas(failed)):
+        if nodes < failed.node_count and (nodes >= NODES_MIN or _needs_no_replicas(failed)):
             yield Reduction("nodes", (nodes,)), _with_nodes(failed, nodes)
-    for clients in sorted({CLIENTS_MIN, 3, failed.clients // 2}):
-        if CLIENTS_MIN <= clients < failed.clients:
-            yield Reduction("clients", (clients,)), replace(failed, clients=clients)
+    for clients in sorted({CLIENTS_MIN, 3, failed.client_count // 2}):
+        if CLIENTS_MIN <= clients < failed.client_count:
+            yield Reduction("clients", (clients,)), replace(failed, client_count=clients)
     for idle_ns in (DURATION_MIN_NS, SECOND, IDLE_NS, _floor_to_100ms(failed.time_ns // 2)):
         if idle_ns >= DURATION_MIN_NS:
             yield Reduction("gaps", (idle_ns,)), _close_gaps(failed, idle_ns)
@@ -230,9 +230,9 @@ def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
     return replace(candidate, steps=tuple(steps), time_ns=min(end_ns, candidate.time_ns))
 
 
-def _with_nodes(candidate: Candidate, nodes: int) -> Candidate:
+def _with_nodes(candidate: Candidate, node_count: int) -> Candidate:
     """Drop the last nodes; the faults that named one of them get a node that no fault names."""
-    names = [NodeId(f"n{number}") for number in range(nodes)]
+    names = [NodeId(f"n{number}") for number in range(node_count)]
     named: dict[NodeId, None] = {}
 
     def collect(target: Target) -> Target:
@@ -249,7 +249,7 @@ def _with_nodes(candidate: Candidate, nodes: int) -> Candidate:
     spare = [node for node in reversed(names) if node not in named]
     replacements = dict(zip((node for node in named if node not in names), spare, strict=False))
     steps = (structs.replace(step, fault=retarget(step.fault, rename)) for step in candidate.steps)
-    return replace(candidate, steps=tuple(steps), nodes=nodes)
+    return replace(candidate, steps=tuple(steps), node_count=node_count)
 
 
 def _needs_no_replicas(candidate: Candidate) -> bool:

@@ -18,7 +18,7 @@ from hearsay.histories.formatting import format_count
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
-from hearsay.planning.repeat_command import command_for, overridden_defaults
+from hearsay.planning.repeat_command import command_for, explicit_options
 from hearsay.planning.system_file import system_for
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import source_file
@@ -42,8 +42,8 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         failover_time_s=None,
         schedule=None,
         time_s=candidate.time_ns / 1e9,
-        concurrency=candidate.clients,
-        nodes=candidate.nodes,
+        concurrency=candidate.client_count,
+        nodes=candidate.node_count,
     )
 
 
@@ -51,7 +51,8 @@ def describe_size(candidate: Candidate) -> str:
     """Return the size in words: "2 faults, 6.5 s, 3 clients, 3 nodes"."""
     return (
         f"{format_count(len(candidate.steps), 'fault')}, {candidate.time_ns / 1e9:g} s,"
-        f" {format_count(candidate.clients, 'client')}, {format_count(candidate.nodes, 'node')}"
+        f" {format_count(candidate.client_count, 'client')},"
+        f" {format_count(candidate.node_count, 'node')}"
     )
 
 
@@ -162,7 +163,7 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
-    explicit = overridden_defaults(options, system_for(options))
+    explicit = explicit_options(options, system_for(options))
     for option in OPTIONS.values():
         value = getattr(options, option.field)
         is_set = value not in (option.default, {}) or option.name in explicit

@@ -127,9 +127,9 @@ class LiveSearch:
         """Return the result so far; ``None`` if no trial has failed yet."""
         return self._result().candidate if self.total.failures else None
 
-    def counts_for(self, candidate: Candidate, *, fresh: bool) -> TrialCounts:
+    def counts_for(self, candidate: Candidate, *, is_fresh: bool) -> TrialCounts:
         """Return the counts of the trials that measured a candidate, or of all its trials."""
-        return self._nodes[candidate].measured if fresh else self._nodes[candidate].counts
+        return self._nodes[candidate].measured if is_fresh else self._nodes[candidate].counts
 
     def propose(self, *, measure_only: bool = False) -> LiveTrial | None:
         """Return the next trial, or ``None`` if there is none until another is recorded.

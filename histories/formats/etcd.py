@@ -74,8 +74,8 @@ class _Txn(_EtcdStruct, frozen=True):
     operations_on_success: tuple[_Action, ...] | None = None
     operations_on_failure: tuple[_Action, ...] | None = None
 
-    def branch(self, *, failure: bool) -> tuple[_Action, ...]:
-        return (self.operations_on_failure if failure else self.operations_on_success) or ()
+    def branch(self, *, is_failure: bool) -> tuple[_Action, ...]:
+        return (self.operations_on_failure if is_failure else self.operations_on_success) or ()
 
 
 class _Lease(_EtcdStruct, frozen=True):
@@ -145,7 +145,7 @@ class _Operation(_EtcdStruct, frozen=True):
         if request.type == "range" and request.range and output.range:
             return [(_Action("range-operation", request.range), output.range)]
         if request.type == "txn" and request.txn and output.txn:
-            actions = request.txn.branch(failure=output.txn.failure)
+            actions = request.txn.branch(is_failure=output.txn.failure)
             results = output.txn.results or ()
             if len(actions) == len(results):
                 return list(zip(actions, results, strict=True))
@@ -225,7 +225,7 @@ class _Store:
         keys: set[str] = set()
         for operation in operations:
             txn = operation.input.txn or _Txn()
-            for action in (*txn.branch(failure=False), *txn.branch(failure=True)):
+            for action in (*txn.branch(is_failure=False), *txn.branch(is_failure=True)):
                 if put := _put(action):
                     keys.add(put.key)
                     self._keys_by_lease.setdefault(put.lease, {})[put.key] = None
@@ -257,7 +257,10 @@ class _Store:
         elif request.type == "txn" and request.txn:
             branches = (False, True) if request.txn.conditions else (False,)
             found = [
-                ("info" if output.is_unknown else "fail", _writes(request.txn.branch(failure=each)))
+                (
+                    "info" if output.is_unknown else "fail",
+                    _writes(request.txn.branch(is_failure=each)),
+                )
                 for each in branches
             ]
         found = [(kind, steps) for kind, steps in found if steps]

@@ -51,11 +51,16 @@ class DeadlineHandler:
     """The supervisor's handler for the calls that wait until a clock shows a certain time."""
 
     traps: Final = (
-        Trap("futex").when(1, 8).when(3),  # The commands from 8 on, if they have a time-out.
+        Trap("futex")
+        .if_argument_has(1, 8)
+        .if_argument_has(3),  # The commands from 8 on, if they have a time-out.
         Trap("clock_nanosleep"),
-        *(Trap(name).when(1, _TIMER_ABSTIME) for name in ("timerfd_settime", "timer_settime")),
-        Trap("futex_waitv").when(3),
-        *(Trap(name).when(4) for name in ("mq_timedsend", "mq_timedreceive")),
+        *(
+            Trap(name).if_argument_has(1, _TIMER_ABSTIME)
+            for name in ("timerfd_settime", "timer_settime")
+        ),
+        Trap("futex_waitv").if_argument_has(3),
+        *(Trap(name).if_argument_has(4) for name in ("mq_timedsend", "mq_timedreceive")),
     )
 
     def __init__(self, clocks: LeasedTime, *, may_slow_down: bool) -> None:
@@ -94,11 +99,11 @@ class DeadlineHandler:
 
     def _is_accurate(self, clock: int) -> bool:
         now = self._clocks.read(clock)
-        return now is None or (now.node_ns == now.true_ns and not now.ppm)
+        return now is None or (now.node_ns == now.true_ns and not now.drift_ppm)
 
     def _is_never_early(self, now: ClockReading, left_ns: int) -> bool:
         """Return whether the node's clock will have gained ``left_ns`` when the kernel's has."""
-        return now.ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
+        return now.drift_ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
 
     def _sleep(self, call: SystemCall, clock: int, duration_ns: int) -> Decision:
         if self._clocks.read(clock) is None:  # Faults do not affect this clock.
@@ -114,10 +119,10 @@ class DeadlineHandler:
         if (now := self._clocks.read(clock)) is None:
             return None
         left_ns = deadline_ns - now.node_ns
-        is_safe = (
+        kernel_can_wait = (
             left_ns <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left_ns)
         )
-        if is_safe and self._is_accurate(clock):
+        if kernel_can_wait and self._is_accurate(clock):
             return None
         word = self._futex_word(call) if call.name == "futex" else None
         if word and self._thread_counts[word.pid] >= MANY_THREADS and self._is_accurate(clock):
@@ -141,7 +146,7 @@ class DeadlineHandler:
         deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
         if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
-        true_ns = max(1, now.true_ns + (deadline_ns - now.node_ns) * PPM // (PPM + now.ppm))
+        true_ns = max(1, now.true_ns + (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm))
         new_value = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
         old_value = ctypes.create_string_buffer(len(new_value))
         with ExitStack() as stack:
@@ -182,7 +187,7 @@ class _TimedWait:
             if not word and not call.arguments[1] & _TIMER_ABSTIME and call.arguments[3]:
                 call.write(call.arguments[3], TIMESPEC.pack(*divmod(left_ns, SECOND)))
             return SyscallResult(errno.EINTR)
-        hold_s = min(left_ns * PPM // (PPM + now.ppm), CHECK_INTERVAL_NS) / 1e9
+        hold_s = min(left_ns * PPM // (PPM + now.drift_ppm), CHECK_INTERVAL_NS) / 1e9
         return Hold(hold_s, self.poll, word)
 
     def _has_changed(self, word: FutexWord) -> bool:

@@ -61,12 +61,13 @@ _EARLY_TIMEOUTS: Final = Interference(
 class ClockReading(NamedTuple):
     """A clock of the node shows ``node_ns`` when the kernel's shows ``true_ns``, in nanoseconds.
 
-    It runs ``ppm`` too fast, and that does not change for the next ``steady_ns`` of true time.
+    It runs ``drift_ppm`` too fast, and that does not change for the next ``steady_ns`` of true
+    time.
     """
 
     node_ns: int
     true_ns: int
-    ppm: int
+    drift_ppm: int
     steady_ns: int
 
 
@@ -76,8 +77,8 @@ class LeasedTime:
     traps: Final = (
         Trap("arch_prctl"),
         # A program need not use the vDSO for every reading.  The stub's own calls are spared.
-        Trap("clock_gettime").unless(2, REQUEST_LEASE),
-        Trap("gettimeofday").when(0),
+        Trap("clock_gettime").unless_argument_is(2, REQUEST_LEASE),
+        Trap("gettimeofday").if_argument_has(0),
         Trap("time"),
     )
 

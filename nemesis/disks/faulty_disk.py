@@ -31,8 +31,8 @@ _TRAPS: Final[Mapping[type, Collection[Trap]]] = {
     FailingSync: traps_of(name for name in SYNCS if name != "sync"),  # That one cannot fail.
     ReadOnly: (
         *traps_of((*_GROWING_SYSCALLS, *RENAMES, *_DIRECTORY_SYSCALLS)),
-        Trap("open").when(1, _WRITE_FLAGS),
-        Trap("openat").when(2, _WRITE_FLAGS),
+        Trap("open").if_argument_has(1, _WRITE_FLAGS),
+        Trap("openat").if_argument_has(2, _WRITE_FLAGS),
     ),
 }
 """The calls that each condition disturbs."""

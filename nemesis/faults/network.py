@@ -130,7 +130,7 @@ class Isolate(Partition, frozen=True, omit_defaults=True, tag="partition:isolate
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
         clients = self.clients and not _duplicates_requests(self.how)
-        return hit, _links_of(hit.nodes, view.nodes, clients=clients)
+        return hit, _links_of(hit.nodes, view.nodes, includes_clients=clients)
 
 
 class Halves(Partition, frozen=True, tag="partition:halves"):
@@ -322,7 +322,7 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
         return hit, _links_of(
-            hit.nodes, view.nodes, clients=not _duplicates_requests(self.condition)
+            hit.nodes, view.nodes, includes_clients=not _duplicates_requests(self.condition)
         )
 
 
@@ -470,7 +470,7 @@ class LossyLinks(NodeLinksFault, frozen=True, tag="lossy"):
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
-        return hit, _links_of(hit.nodes, view.nodes, clients=False)
+        return hit, _links_of(hit.nodes, view.nodes, includes_clients=False)
 
 
 PartitionFault: TypeAlias = (
@@ -549,10 +549,10 @@ def _position_leader(
 
 
 def _links_of(
-    hit: Collection[NodeId], nodes: Sequence[NodeId], *, clients: bool = True
+    hit: Collection[NodeId], nodes: Sequence[NodeId], *, includes_clients: bool = True
 ) -> frozenset[Link]:
-    """Return all links from and to any node in ``hit``; include client links if ``clients``."""
-    everyone = (*nodes, CLIENTS) if clients else tuple(nodes)
+    """Return all links from and to any node in ``hit``, optionally with those of clients."""
+    everyone = (*nodes, CLIENTS) if includes_clients else tuple(nodes)
     return frozenset(
         link
         for node in hit

@@ -55,14 +55,14 @@ class FaultAction(NamedTuple):
     """The effect of a link's conditions on one request or reply.
 
     Attributes:
-        lost: It never arrives.
+        is_lost: It never arrives.
         copies: The number of times that it arrives.
         delay_ns: The time by which it is delayed.
         kinds: The kinds of the ``RpcFault`` conditions that hit the call.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 
-    lost: bool = False
+    is_lost: bool = False
     copies: int = 1
     delay_ns: int = 0
     kinds: tuple[RpcFaultKind, ...] = ()
@@ -84,13 +84,13 @@ def sample_request_action(
         match condition:
             case Lossy(duplication=duplication):
                 action = _sample_lossy(condition, rand)
-                if not action.lost and rand() < duplication:
+                if not action.is_lost and rand() < duplication:
                     action = action._replace(copies=2)
             case RpcFault():
                 action = _sample_rpc_fault(condition, method, rand)
             case _:
                 assert_never(condition)
-        if action.lost:
+        if action.is_lost:
             return action
         total = _combine(total, action)
     return total
@@ -102,7 +102,7 @@ def sample_reply_action(conditions: Sequence[CallCondition], rand: RandomFloat) 
     for condition in conditions:
         if isinstance(condition, Lossy):
             action = _sample_lossy(condition, rand)
-            if action.lost:
+            if action.is_lost:
                 return action
             total = _combine(total, action)
     return total
@@ -122,7 +122,7 @@ def _combine(first: FaultAction, second: FaultAction) -> FaultAction:
 
 def _sample_lossy(lossy: Lossy, rand: RandomFloat) -> FaultAction:
     if rand() < lossy.loss:
-        return FaultAction(lost=True)
+        return FaultAction(is_lost=True)
     if rand() < lossy.straggling:
         return FaultAction(delay_ns=int(DELAY_MAX_NS * rand()))
     return DELIVER
@@ -136,7 +136,7 @@ def _sample_rpc_fault(rpc_fault: RpcFault, method: str, rand: RandomFloat) -> Fa
     how = rpc_fault.how
     match how:
         case RpcFaultKind.DROP_REQUEST:
-            return FaultAction(lost=True, kinds=(how,))
+            return FaultAction(is_lost=True, kinds=(how,))
         case RpcFaultKind.DROP_REPLY | RpcFaultKind.REORDER:
             return FaultAction(kinds=(how,))
         case RpcFaultKind.DUPLICATE:
@@ -144,7 +144,7 @@ def _sample_rpc_fault(rpc_fault: RpcFault, method: str, rand: RandomFloat) -> Fa
         case RpcFaultKind.DELAY:
             return FaultAction(delay_ns=int(rpc_fault.latency_ns * rand()), kinds=(how,))
         case RpcFaultKind.FAIL:
-            return FaultAction(lost=True, kinds=(how,), status=rpc_fault.status)
+            return FaultAction(is_lost=True, kinds=(how,), status=rpc_fault.status)
         case _:
             assert_never(how)
 

@@ -42,11 +42,11 @@ class Trap:
     def __post_init__(self) -> None:
         assert self.name in ARCHITECTURES["x86_64"].numbers, f"no number is known for {self.name}"
 
-    def when(self, argument: int, bits: int = _LOW_BITS) -> Trap:
+    def if_argument_has(self, argument: int, bits: int = _LOW_BITS) -> Trap:
         """Trap only the calls whose argument no. ``argument`` has one of ``bits``."""
         return Trap(self.name, (*self.tests, _ArgumentTest(argument, bits, is_mask=True)))
 
-    def unless(self, argument: int, value: int) -> Trap:
+    def unless_argument_is(self, argument: int, value: int) -> Trap:
         """Spare the calls whose argument no. ``argument`` is ``value``."""
         return Trap(self.name, (*self.tests, _ArgumentTest(argument, value, is_mask=False)))
 
@@ -59,7 +59,9 @@ class Trap:
 
 def traps_of(names: Iterable[str]) -> tuple[Trap, ...]:
     """Return a trap for each of these calls; for ``msync`` only if it waits for the disk."""
-    return tuple(Trap(name).when(2, _MS_SYNC) if name == "msync" else Trap(name) for name in names)
+    return tuple(
+        Trap(name).if_argument_has(2, _MS_SYNC) if name == "msync" else Trap(name) for name in names
+    )
 
 
 def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:

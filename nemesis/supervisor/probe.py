@@ -29,14 +29,14 @@ except OSError as error:
     sys.exit(error.errno)
 """
 _NEWER_KERNEL: Final = "it needs Linux 5.5 or later, with CONFIG_SECCOMP_FILTER"
-_NO_SANDBOX: Final = (
+_SANDBOX_REMEDY: Final = (
     "a sandbox forbids seccomp; leave it, or use docker run --security-opt seccomp=unconfined"
 )
 _REMEDIES: Final = {
     errno.EBUSY: "another supervisor watches Hearsay itself; on WSL2, set networkingMode=NAT in"
     " .wslconfig",
-    errno.EPERM: _NO_SANDBOX,
-    errno.EACCES: _NO_SANDBOX,
+    errno.EPERM: _SANDBOX_REMEDY,
+    errno.EACCES: _SANDBOX_REMEDY,
 }
 
 
@@ -80,7 +80,7 @@ def _run_probe() -> str | None:
     if result.stderr and result.returncode:
         return f"the trial failed: {result.stderr.splitlines()[-1]}"
     if result.returncode < 0:
-        return _NO_SANDBOX
+        return _SANDBOX_REMEDY
     if result.returncode:
         return (
             f"{os.strerror(result.returncode)}: {_REMEDIES.get(result.returncode, _NEWER_KERNEL)}"

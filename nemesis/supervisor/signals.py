@@ -39,9 +39,9 @@ class SignalHandlers:
     """A ``Handler`` that notes which signal handlers of a node lack ``SA_RESTART``."""
 
     def __init__(self) -> None:
-        trap = Trap("rt_sigaction").when(1)
+        trap = Trap("rt_sigaction").if_argument_has(1)
         for name in _IRRELEVANT:
-            trap = trap.unless(0, Signals[name])
+            trap = trap.unless_argument_is(0, Signals[name])
         self.traps: Final = (trap,)
         self._interrupting: dict[tuple[int, int], str] = {}
         """The name of the program, by its process and the signal."""

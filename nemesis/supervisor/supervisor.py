@@ -128,7 +128,7 @@ class Supervisor:
                 self._chains.setdefault(name, []).append((handler, named))
         wanted = (trap for _, handler_traps in traps for trap in handler_traps)
         self.filter: Final = compile_filter(
-            (*wanted, Trap("seccomp").when(0, FINAL_CALL)), native_architecture()
+            (*wanted, Trap("seccomp").if_argument_has(0, FINAL_CALL)), native_architecture()
         )
         self._side_effect = (0, "")
         """Until when the side effect that lasts longest may matter, and its description."""

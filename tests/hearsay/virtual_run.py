@@ -212,7 +212,7 @@ def some_options(
     """Return options for three nodes; recovery, settling and final reads may each take 5 s."""
     return DriverOptions(
         concurrency=concurrency,
-        nodes_count=3,
+        node_count=3,
         time_limit=Nanos(time_limit),
         operation_timeout=Nanos(operation_timeout),
         recovery_max=Nanos(5 * SECOND),

@@ -57,7 +57,7 @@ def _expected(history: History, lists: bool) -> list[list[tuple[object, ...]]]:
 def test_the_columns_can_be_read_back(seed: int, lists: bool) -> None:
     shape = Shape(txns=30, lists=lists, unknown=0.2)
     history = run(ReadUncommitted, random.Random(seed), shape)
-    columns = to_txn_columns(history.ops, lists=lists)
+    columns = to_txn_columns(history.ops, is_list_append=lists)
     assert _read_back(columns, lists) == _expected(history, lists)
     assert columns.invoked.tolist() == [op.invoked for op in history.ops]
     assert columns.completed.tolist() == [op.completed for op in history.ops]
@@ -69,7 +69,7 @@ def test_values_of_different_types_are_different_versions() -> None:
         0: append x true       [2, 3]
         0: append x "1"        [4, 5]
         0: read x -> [1, true, 1.0, "1"]  [6, 7]""")
-    columns = to_txn_columns(history.ops, lists=True)
+    columns = to_txn_columns(history.ops, is_list_append=True)
     assert columns.values == (1, True, "1", 1.0)
     assert columns.seen.tolist() == [0, 1, 3, 2]
 
@@ -80,18 +80,18 @@ def test_a_list_that_only_looks_like_the_beginning_of_another_has_its_own_versio
         0: read x -> [1]         [2, 3]
         0: read x -> [true]      [4, 5]
         0: read x -> [1, "1"]    [6, 7]""")
-    columns = to_txn_columns(history.ops, lists=True)
+    columns = to_txn_columns(history.ops, is_list_append=True)
     assert columns.values == (1, "1,2", True, "1")
     assert columns.seen.tolist() == [0, 1, 0, 2, 0, 3]
 
 
 def test_keys_of_different_stores_are_different_keys() -> None:
     history = parse_history("0: txn a { write x 1 } [0, 1]\n0: write x 1 [2, 3]")
-    assert to_txn_columns(history.ops, lists=False).keys == ("a/x", "x")
+    assert to_txn_columns(history.ops, is_list_append=False).keys == ("a/x", "x")
 
 
 def test_call_that_is_no_transaction_is_refused() -> None:
     with pytest.raises(MalformedHistory, match="op 0 is a Dequeue, not a transaction"):
-        to_txn_columns(parse_history("0: dequeue q -> 1 [0, 1]").ops, lists=True)
+        to_txn_columns(parse_history("0: dequeue q -> 1 [0, 1]").ops, is_list_append=True)
     with pytest.raises(MalformedHistory, match="op 0 read 1, which is not a list"):
-        to_txn_columns(parse_history("0: read x -> 1 [0, 1]").ops, lists=True)
+        to_txn_columns(parse_history("0: read x -> 1 [0, 1]").ops, is_list_append=True)

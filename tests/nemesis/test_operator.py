@@ -113,7 +113,7 @@ async def test_a_fault_hits_the_nodes_that_it_does_not_miss(tmp_path: Path) -> N
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"compact n1"}
         did = await hit(system, Custom(All(), "compact"))
-        assert (did.kind, did.nodes, did.effect) == ("compact", ("n0", "n2"), True)
+        assert (did.kind, did.nodes, did.took_effect) == ("compact", ("n0", "n2"), True)
         assert did.detail.startswith("one of 3; missed n1: compact(): ConnectionRefusedError")
         made.refusing = {"compact n1"}
         with pytest.raises(FaultFailed):
@@ -204,7 +204,7 @@ async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> No
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"add n0", "remove n1"}
         assert (await undo(await hit(system, RemoveNode(N0)), system.controls)).effect
-        assert (await hit(system, RemoveNode(N1))).effect is False
+        assert (await hit(system, RemoveNode(N1))).took_effect is False
         await heal_all(system.controls)
     assert made.done == ["remove n0", "add n0", "add n1"]
 
@@ -212,7 +212,7 @@ async def test_a_removed_node_is_added_even_after_an_error(tmp_path: Path) -> No
 async def test_a_node_that_was_not_removed_is_not_replaced(tmp_path: Path) -> None:
     async with running(made := Elsewhere(), tmp_path) as system:
         made.refusing = {"remove n1"}
-        assert (await hit(system, ReplaceNode(N1))).effect is False
+        assert (await hit(system, ReplaceNode(N1))).took_effect is False
         assert system.nodes.is_running("n1")
 
 

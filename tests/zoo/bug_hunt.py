@@ -109,7 +109,7 @@ class HuntSummary:
         """
         if self.bug == CORRECT:
             return self.caught > 0
-        return CATALOGUE[self.bug].random and self.caught * 2 < len(self.hunts)
+        return CATALOGUE[self.bug].found_by_random_runs and self.caught * 2 < len(self.hunts)
 
 
 def hunt(

@@ -24,7 +24,7 @@ NOT_LIVE: Final[Mapping[Need, str]] = {
         "needs checks of time limits, and the timing of live runs is too noisy for that"
     ),
     Need.DELAY: "needs messages delayed for a whole election",
-    Need.STRAGGLING: "needs messages delayed for several elections",
+    Need.DELAY_PAST_ELECTION: "needs messages delayed for several elections",
     Need.COMPACTION: "needs more frequent snapshots than live nodes take",
     Need.SMALL_BATCHES: "needs smaller batches of entries than live nodes send",
     Need.OVERLOAD: "needs lower size limits for batches and backlogs than live nodes have",

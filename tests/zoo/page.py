@@ -129,7 +129,7 @@ runs do not execute that code, so they refuse them. `nox -s zoo -- --live` hunts
 
 def zoo_page() -> str:
     """Return docs/zoo.md as Markdown."""
-    random = sum(mutant.random for mutant in CATALOGUE.values())
+    random = sum(mutant.found_by_random_runs for mutant in CATALOGUE.values())
     rows = (
         f"| `{name}` | {reason} | {EXPLORED.get(name, 'not found')} |"
         for name, reason in MISSED.items()

@@ -57,8 +57,8 @@ def test_a_guided_run_has_the_faults_that_the_bug_needs() -> None:
 
 
 def test_a_bug_that_is_known_to_be_found_fails_the_hunt_when_missed() -> None:
-    known = next(name for name, mutant in CATALOGUE.items() if mutant.random)
-    unknown = next(name for name, mutant in CATALOGUE.items() if not mutant.random)
+    known = next(name for name, mutant in CATALOGUE.items() if mutant.found_by_random_runs)
+    unknown = next(name for name, mutant in CATALOGUE.items() if not mutant.found_by_random_runs)
     for bug, is_unexpected in ((known, True), (unknown, False), (CORRECT, False)):
         assert HuntSummary(bug=bug, hunts=(a_hunt(bug, None),)).is_unexpected is is_unexpected
     assert HuntSummary(bug=CORRECT, hunts=(a_hunt(CORRECT, 7),)).is_unexpected

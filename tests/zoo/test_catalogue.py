@@ -36,7 +36,7 @@ def test_the_bugs_that_live_campaigns_offer_are_there() -> None:
 
 
 def test_every_known_bug_is_in_the_zoo_or_has_a_reason_why_not() -> None:
-    covered = {number for mutant in CATALOGUE.values() for number in mutant.ids}
+    covered = {number for mutant in CATALOGUE.values() for number in mutant.catalogue_ids}
     assert covered | set(ELSEWHERE) == KNOWN
     assert not covered & set(ELSEWHERE)
 
@@ -76,8 +76,12 @@ def test_the_catalogue_believes_what_the_hunts_have_shown() -> None:
     """Compare it with the results of ``nox -s zoo -- --json docs/zoo.json``."""
     for row in json.loads(HUNTS.read_text()):
         if (name := row["bug"]) in CATALOGUE:
-            assert CATALOGUE[name].random == (2 * row["caught"] >= len(row["hunts"])), name
+            assert CATALOGUE[name].found_by_random_runs == (
+                2 * row["caught"] >= len(row["hunts"])
+            ), name
 
 
 def test_of_every_bug_that_hunts_miss_the_reason_is_given() -> None:
-    assert set(MISSED) == {name for name, mutant in CATALOGUE.items() if not mutant.random}
+    assert set(MISSED) == {
+        name for name, mutant in CATALOGUE.items() if not mutant.found_by_random_runs
+    }

@@ -15,7 +15,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
     explain_failed,
 )
 from hearsay.checker.model import ElementModel
-from hearsay.checker.models.store import describe_identity
+from hearsay.checker.models.store import describe_value_key
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
 from hearsay.histories.formatting import format_times
@@ -108,12 +108,12 @@ def _ops_by_token(
     return offers, failed
 
 
-def explain_missing(core: Sequence[Op], clock: TimeFormatter) -> Explanation | None:
+def explain_missing(culprits: Sequence[Op], clock: TimeFormatter) -> Explanation | None:
     """Explain that a read of a set or list lacks an element that had been added, or return None.
 
-    ``core`` must be the pair (read, addition); for anything else the result is None.
+    ``culprits`` must be the pair (read, addition); for anything else the result is None.
     """
-    match core:
+    match culprits:
         case (
             Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
             Op(call=Add(element=element) | Append(element=element)) as add,
@@ -301,7 +301,7 @@ def _describe_element(token: Hashable) -> str:
     ``token`` comes from ``ElementModel.relies_on``. Both ``(int, 3)`` and ``("in", (int, 3))`` give
     "3".
     """
-    return describe_identity(_element(token))
+    return describe_value_key(_element(token))
 
 
 def _element(token: Hashable) -> Hashable:

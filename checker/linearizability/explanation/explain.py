@@ -95,7 +95,7 @@ def explain(
     budget: Budget,
     *,
     within: Sequence[Op] | None = None,
-    core: Sequence[Op] = (),
+    culprits: Sequence[Op] = (),
 ) -> Anomaly:
     """Build the ``Anomaly`` for a key that is not linearizable: evidence, explanation and details.
 
@@ -106,10 +106,10 @@ def explain(
         model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.
-        core: The few operations of ``within`` that contradict each other.
+        culprits: The few operations of ``within`` that contradict each other.
     """
-    if explanation := explain_missing(core, time_formatter_for(core)):
-        return _anomaly(key, explanation, core, core[0])
+    if explanation := explain_missing(culprits, time_formatter_for(culprits)):
+        return _anomaly(key, explanation, culprits, culprits[0])
     is_list = isinstance(model, AppendList)
     if (is_list or isinstance(model, SetModel)) and (
         simple_proof := explain_lost_element(part.ops)
@@ -120,10 +120,14 @@ def explain(
     is_text = isinstance(model, Text)
     if (
         is_text
-        and core
-        and (stale := explain_stale_text(part.ops, core, core[0], time_formatter_for(core)))
+        and culprits
+        and (
+            stale := explain_stale_text(
+                part.ops, culprits, culprits[0], time_formatter_for(culprits)
+            )
+        )
     ):
-        return _anomaly(key, *stale, core[0])
+        return _anomaly(key, *stale, culprits[0])
     element_ops = (
         _ops_on_same_element(part.ops, counterexample.op, model) if counterexample else None
     )
@@ -414,11 +418,11 @@ class _Explainer:
         answer = dispatch(History(tuple(self.evidence)).columns(), *stock_model)
         if not isinstance(answer, PatternCounterexample):
             return None
-        core = [self.evidence[row] for row in answer.core]
+        culprits = [self.evidence[row] for row in answer.culprits]
         described = "; ".join(
-            dict.fromkeys(OpDescriber(self.clock).timed_action(op) for op in core)
+            dict.fromkeys(OpDescriber(self.clock).timed_action(op) for op in culprits)
         )
-        return explain_missing(core, self.clock) or self._impossible_answer(
+        return explain_missing(culprits, self.clock) or self._impossible_answer(
             f"{described}: {answer.hint}", model
         )
 

@@ -115,9 +115,9 @@ def _find_write_in_zone(
         return None
     found = int(np.flatnonzero(inside)[0])
     first, last = int(begins[zone[found]]), int(ends[zone[found]])
-    core = [first, int(answered[found]), last]
-    return _violation(low, core, _WRITE_IN_ZONE, int(writer[seen[zone[found]]]))
+    culprits = [first, int(answered[found]), last]
+    return _violation(low, culprits, _WRITE_IN_ZONE, int(writer[seen[zone[found]]]))
 
 
-def _violation(low: int, core: list[int], hint: str, *extra: int) -> PatternCounterexample:
-    return counterexample_of({at + low for at in extra}, [at + low for at in core], hint)
+def _violation(low: int, culprits: list[int], hint: str, *extra: int) -> PatternCounterexample:
+    return counterexample_of({at + low for at in extra}, [at + low for at in culprits], hint)

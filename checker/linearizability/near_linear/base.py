@@ -28,13 +28,13 @@ class PatternCounterexample(NotLinearizable):
         evidence: The row numbers, ascending, of a non-linearizable subset of the ops. The subset
             includes every possible writer of the values seen in it, so no other op of the history
             can explain them.
-        core: The few rows of ``evidence`` that contradict each other, in the order in which
+        culprits: The few rows of ``evidence`` that contradict each other, in the order in which
             ``hint`` mentions them.
         hint: The reason as a general sentence; explanations add the values and times.
     """
 
     evidence: tuple[int, ...]
-    core: tuple[int, ...]
+    culprits: tuple[int, ...]
     hint: str
 
 
@@ -141,14 +141,16 @@ _PER_ROW: Final = (
 )
 
 
-def counterexample_of(evidence: set[int], core: Sequence[int], hint: str) -> PatternCounterexample:
+def counterexample_of(
+    evidence: set[int], culprits: Sequence[int], hint: str
+) -> PatternCounterexample:
     """Build the proof of a violation from row numbers of ops.
 
-    ``core`` has the few ops that contradict each other, and ``hint`` says why. ``evidence`` has the
-    further ops that the proof needs.
+    ``culprits`` has the few ops that contradict each other, and ``hint`` says why. ``evidence`` has
+    the further ops that the proof needs.
     """
     return PatternCounterexample(
-        evidence=tuple(sorted({*evidence, *core})), core=tuple(core), hint=hint
+        evidence=tuple(sorted({*evidence, *culprits})), culprits=tuple(culprits), hint=hint
     )
 
 

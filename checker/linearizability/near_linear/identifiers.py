@@ -41,6 +41,6 @@ def _decide_key(rows: Rows, kind: Int64s, low: int, high: int) -> Answer[Pattern
     order = np.argsort(ids, kind="stable")
     duplicates = np.flatnonzero(np.diff(ids[order]) == 0)
     if duplicates.size:
-        core = answered[order[duplicates[0] : duplicates[0] + 2]].tolist()
-        return counterexample_of(set(), core, "both got the same identifier")
+        culprits = answered[order[duplicates[0] : duplicates[0] + 2]].tolist()
+        return counterexample_of(set(), culprits, "both got the same identifier")
     return Linearizable(lambda: answered)

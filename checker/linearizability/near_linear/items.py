@@ -30,16 +30,16 @@ from hearsay.checker.linearizability.near_linear.base import (
 from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
-PUT, TAKE, PUT_FROM, PUT_BY, TAKE_FROM, TAKE_BY = range(6)
+PUT, TAKE, PUT_EARLIEST, PUT_LATEST, TAKE_EARLIEST, TAKE_LATEST = range(6)
 """Row indices of the array ``items``, which has one column per item.
 
-PUT and TAKE hold the operations that put the item in and took it out (-1 for none). PUT_FROM and
-PUT_BY hold the earliest and latest time at which the put can have taken effect; TAKE_FROM and
-TAKE_BY hold the same for the take.
+PUT and TAKE hold the operations that put the item in and took it out (-1 for none). PUT_EARLIEST
+and PUT_LATEST hold the earliest and latest time at which the put can have taken effect;
+TAKE_EARLIEST and TAKE_LATEST hold the same for the take.
 
-An item is put in before it is taken, so PUT_BY is capped at TAKE_BY, and TAKE_FROM is at least
-PUT_FROM. The item must be in the container strictly between PUT_BY and TAKE_FROM. TAKE_FROM is
-FOREVER if the item was never taken.
+An item is put in before it is taken, so PUT_LATEST is capped at TAKE_LATEST, and TAKE_EARLIEST is
+at least PUT_EARLIEST. The item must be in the container strictly between PUT_LATEST and
+TAKE_EARLIEST. TAKE_EARLIEST is FOREVER if the item was never taken.
 """
 
 (
@@ -123,12 +123,15 @@ def match_items(  # type: ignore[no-untyped-def]
             if taken < 0 and outcome[i] != OK:
                 continue
             items[PUT, item_count], items[TAKE, item_count] = i, taken
-            items[PUT_FROM, item_count], items[PUT_BY, item_count] = invoked[i], completed[i]
-            items[TAKE_FROM, item_count], items[TAKE_BY, item_count] = FOREVER, FOREVER
+            items[PUT_EARLIEST, item_count], items[PUT_LATEST, item_count] = (
+                invoked[i],
+                completed[i],
+            )
+            items[TAKE_EARLIEST, item_count], items[TAKE_LATEST, item_count] = FOREVER, FOREVER
             if taken >= 0:
-                items[PUT_BY, item_count] = min(completed[i], completed[taken])
-                items[TAKE_FROM, item_count] = max(invoked[i], invoked[taken])
-                items[TAKE_BY, item_count] = completed[taken]
+                items[PUT_LATEST, item_count] = min(completed[i], completed[taken])
+                items[TAKE_EARLIEST, item_count] = max(invoked[i], invoked[taken])
+                items[TAKE_LATEST, item_count] = completed[taken]
                 if completed[taken] < invoked[i] and code == VALID:
                     code, culprits[0], culprits[1] = TAKEN_EARLY, i, taken
             item_count += 1
@@ -155,8 +158,8 @@ def nonempty_intervals(items, item_count, bounds):  # type: ignore[no-untyped-de
     ascending and disjoint. Return how many there are.
     """
     count = 0
-    for item in argsort(items[PUT_BY, :item_count]):
-        begin, end = items[PUT_BY, item], items[TAKE_FROM, item]
+    for item in argsort(items[PUT_LATEST, :item_count]):
+        begin, end = items[PUT_LATEST, item], items[TAKE_EARLIEST, item]
         if begin >= end:
             continue
         if count > 0 and begin < bounds[1, count - 1]:
@@ -234,7 +237,7 @@ def match_items_of_key(rows: Rows, key: int) -> tuple[Int64s, list[int], list[in
 
 def answer_from_code(
     code: int,
-    core: list[int],
+    contradicting: list[int],
     hints: Mapping[int, str],
     violation: Callable[[int, list[int]], PatternCounterexample],
     witness: Callable[[], Int64s],
@@ -243,20 +246,21 @@ def answer_from_code(
 
     Args:
         code: The code that the JIT function returned.
-        core: The indices of the ops that contradict each other, padded with -1.
+        contradicting: The indices of the ops that contradict each other, padded with -1.
         hints: Maps the violation codes of the caller's own algorithm to their messages.
         violation: Builds the ``PatternCounterexample`` for those codes, from ``code`` and the
-            unpadded ``core``.
+            unpadded ``contradicting``.
         witness: A callback that computes the linearization, used if the code is ``VALID``.
     """
-    culprits = [i for i in core if i >= 0]
+    culprits = [i for i in contradicting if i >= 0]
     if code == VALID:
         return Linearizable(witness)
     if code in UNDECIDED_REASONS:
         return Undecided(reason=UNDECIDED_REASONS[code])
     if code in hints:
         return violation(code, culprits)
-    # The other codes come from ``match_items``; the ops in ``core`` are enough to prove them.
+    # The other codes come from ``match_items``; the ops in ``contradicting`` are enough to prove
+    # them.
     return counterexample_of(set(), culprits, HINTS[code])
 
 
@@ -287,7 +291,7 @@ def covering_items(items: Int64s, begin: int, end: int) -> list[int]:
     Raises:
         ValueError: The items leave a gap.
     """
-    starts, ends = items[PUT_BY], items[TAKE_FROM]
+    starts, ends = items[PUT_LATEST], items[TAKE_EARLIEST]
     order = np.argsort(starts, kind="stable")
     chosen: list[int] = []
     time, i, best = begin, 0, -1

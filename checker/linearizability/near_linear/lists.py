@@ -160,31 +160,33 @@ def decide_from_positions(rows: Rows, pos: Int64s) -> list[Answer[PatternCounter
     kind = rows.kinds(*_CALLS)
     _decide(rows.starts, kind, rows.outcome, rows.invoked, rows.completed, pos, codes, culprits)
     return [
-        _answer(rows, key, pos, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, pos, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
 def _answer(
-    rows: Rows, key: int, pos: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, pos: Int64s, code: int, culprits: list[int]
 ) -> Answer[PatternCounterexample]:
     if code == _VALID:
         return Linearizable(lambda: _linearization(rows, key, pos))
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, pos, code, core)
+    return _violation(rows, key, pos, code, culprits)
 
 
 def _violation(
-    rows: Rows, key: int, pos: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, pos: Int64s, code: int, contradicting: list[int]
 ) -> PatternCounterexample:
-    """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
+    """Build the proof of a violation.
+
+    ``code`` is its kind, and ``contradicting`` has the ops at fault.
 
     Add the ops that a person needs to verify the proof. First add a read that saw the appends in
-    ``core``, if there is one. Then, for each read in the proof, add the appends of its elements.
-    ``pos`` has the length that each read saw, and the list position of each append.
+    ``contradicting``, if there is one. Then, for each read in the proof, add the appends of its
+    elements. ``pos`` has the length that each read saw, and the list position of each append.
     """
-    culprits = [i for i in core if i >= 0]
+    culprits = [i for i in contradicting if i >= 0]
     low, high = rows.span(key)
     kind = rows.kinds(*_CALLS)
     reads = [i for i in culprits if kind[i] == _READ]

@@ -117,8 +117,8 @@ def decide_keys(
         effect_time,
     )
     return [
-        _answer(rows, key, effect_time, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, effect_time, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
@@ -146,13 +146,13 @@ def _tokens(rows: Rows) -> Int64s:
 
 
 def _answer(
-    rows: Rows, key: int, effect_time: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, effect_time: Int64s, code: int, culprits: list[int]
 ) -> Answer[PatternCounterexample]:
     if code == _VALID:
         return Linearizable(lambda: _linearization(rows, key, effect_time))
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, effect_time, code, core[0])
+    return _violation(rows, key, effect_time, code, culprits[0])
 
 
 def _violation(
@@ -175,23 +175,23 @@ def _violation(
         with_token = [
             position for position, other in enumerate(acquired) if rows.result[other] >= 0
         ]
-        core = [*acquired[with_token[-1] if with_token else 0 :], i]
-        evidence = {other for each in core for other in _session(rows, key, each)}
-        return counterexample_of(evidence, core, _HINTS[code])
+        culprits = [*acquired[with_token[-1] if with_token else 0 :], i]
+        evidence = {other for each in culprits for other in _session(rows, key, each)}
+        return counterexample_of(evidence, culprits, _HINTS[code])
     kind = rows.kinds(*_CALLS)
     low, high = rows.span(key)
     begun = (effect_time[low:high] <= effect_time[i]) & (effect_time[low:high] != _NEVER)
     owners = set(rows.argument[low:high][begun & (kind[low:high] == _ACQUIRE)].tolist())
     evidence = set(_session(rows, key, i))
-    core = [i]
+    culprits = [i]
     amount = np.where(kind == _ACQUIRE, 1, -1) * _integers(rows, rows.expected)
     for owner in sorted(owners - {int(rows.argument[i])}):
         of_owner = np.flatnonzero(begun & (rows.argument[low:high] == owner)) + low
         if amount[of_owner].sum() > 0:
             session = _session(rows, key, int(of_owner[-1]))
             evidence |= set(session)
-            core.append(session[0])
-    return counterexample_of(evidence, core[::-1], _HINTS[code])
+            culprits.append(session[0])
+    return counterexample_of(evidence, culprits[::-1], _HINTS[code])
 
 
 def _session(rows: Rows, key: int, i: int) -> list[int]:

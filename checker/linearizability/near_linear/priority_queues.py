@@ -34,10 +34,10 @@ from hearsay.checker.linearizability.near_linear.items import (
     FALSE_EMPTY,
     NEEDS_SEARCH,
     PUT,
-    PUT_BY,
+    PUT_LATEST,
     TAKE,
-    TAKE_BY,
-    TAKE_FROM,
+    TAKE_EARLIEST,
+    TAKE_LATEST,
     VALID,
     WRONG_ORDER,
     answer_from_code,
@@ -97,8 +97,8 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
         culprits,
     )
     return [
-        _answer(rows, key, rank, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, rank, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
@@ -123,10 +123,12 @@ def _argsort(values: list[Value]) -> Int64s:
 
 
 def _answer(
-    rows: Rows, key: int, rank: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, rank: Int64s, code: int, culprits: list[int]
 ) -> Answer[PatternCounterexample]:
     violation = partial(_violation, rows, key, rank)
-    return answer_from_code(code, core, _HINTS, violation, partial(_linearization, rows, key, rank))
+    return answer_from_code(
+        code, culprits, _HINTS, violation, partial(_linearization, rows, key, rank)
+    )
 
 
 def _violation(
@@ -140,7 +142,7 @@ def _violation(
     taken = items[:, items[TAKE] == culprits[0]][:, 0]
     item_rank = rank[rows.argument[items[PUT]]]
     smaller = items[:, item_rank < rank[rows.argument[taken[PUT]]]]
-    blockers = covering_items(smaller, int(taken[TAKE_FROM]), int(taken[TAKE_BY]))
+    blockers = covering_items(smaller, int(taken[TAKE_EARLIEST]), int(taken[TAKE_LATEST]))
     return counterexample_of(
         set(ops_of(smaller, blockers)), [int(taken[PUT]), culprits[0]], _HINTS[code]
     )
@@ -154,7 +156,7 @@ def _linearization(rows: Rows, key: int, rank: Int64s) -> Int64s:
     _schedule_takes(np.ascontiguousarray(items), np.argsort(item_rank, kind="stable"), take_times)
     empty_at = empty_times(rows, items, empty_takes)
     taken = items[TAKE] >= 0
-    puts = np.where(taken, np.minimum(items[PUT_BY], take_times), items[PUT_BY])
+    puts = np.where(taken, np.minimum(items[PUT_LATEST], take_times), items[PUT_LATEST])
     instant = taken & (puts == take_times)
     ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empty_takes, np.int64)))
     time = np.concatenate((puts, take_times[taken], empty_at))
@@ -207,19 +209,19 @@ def _schedule_takes(items, order, take_times):  # type: ignore[no-untyped-def]
     because a smaller item is in the queue during its whole dequeue call. Return -1 if there is
     none.
     """
-    times = unique(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
+    times = unique(np.concatenate((items[PUT_LATEST], items[TAKE_EARLIEST])))
     # ``find_root(free, i)`` is the first moment from i on at which no item handled so far has to be
     # in the queue.
     free = np.arange(times.size + 1)
     for i in range(order.size):
         item = order[i]
-        end = lower_bound(times, items[TAKE_FROM, item])
+        end = lower_bound(times, items[TAKE_EARLIEST, item])
         if items[TAKE, item] >= 0:
             take_time = times[find_root(free, end)]
-            if take_time > items[TAKE_BY, item]:
+            if take_time > items[TAKE_LATEST, item]:
                 return item
             take_times[item] = take_time
-        inside = find_root(free, lower_bound(times, items[PUT_BY, item]) + 1)
+        inside = find_root(free, lower_bound(times, items[PUT_LATEST, item]) + 1)
         while inside < end:
             free[inside] = inside + 1
             inside = find_root(free, inside + 1)

@@ -33,12 +33,12 @@ from hearsay.checker.linearizability.near_linear.items import (
     FALSE_EMPTY,
     NEEDS_SEARCH,
     PUT,
-    PUT_BY,
-    PUT_FROM,
+    PUT_EARLIEST,
+    PUT_LATEST,
     SKIPPED,
     TAKE,
-    TAKE_BY,
-    TAKE_FROM,
+    TAKE_EARLIEST,
+    TAKE_LATEST,
     VALID,
     WRONG_ORDER,
     answer_from_code,
@@ -81,7 +81,7 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
     Cost: O(n log n).
     """
-    return _decide_keys(rows, fifo=True)
+    return _decide_keys(rows, is_fifo=True)
 
 
 def decide_unordered_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
@@ -92,10 +92,10 @@ def decide_unordered_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
 
     Cost: O(n log n).
     """
-    return _decide_keys(rows, fifo=False)
+    return _decide_keys(rows, is_fifo=False)
 
 
-def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample]]:
+def _decide_keys(rows: Rows, *, is_fifo: bool) -> list[Answer[PatternCounterexample]]:
     codes = np.zeros(rows.key_count, dtype=np.int64)
     culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
     _decide(
@@ -107,23 +107,27 @@ def _decide_keys(rows: Rows, *, fifo: bool) -> list[Answer[PatternCounterexample
         rows.argument,
         rows.result,
         len(rows.values),
-        fifo,
+        is_fifo,
         codes,
         culprits,
     )
     return [
-        _answer(rows, key, fifo, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, is_fifo, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
 def _answer(
-    rows: Rows, key: int, fifo: bool, code: int, core: list[int]
+    rows: Rows, key: int, is_fifo: bool, code: int, culprits: list[int]
 ) -> Answer[PatternCounterexample]:
-    if code == NEEDS_SEARCH and fifo and _assignment_fits(rows, key):
+    if code == NEEDS_SEARCH and is_fifo and _assignment_fits(rows, key):
         code = VALID
     return answer_from_code(
-        code, core, _HINTS, partial(_violation, rows, key), partial(_linearization, rows, key, fifo)
+        code,
+        culprits,
+        _HINTS,
+        partial(_violation, rows, key),
+        partial(_linearization, rows, key, is_fifo),
     )
 
 
@@ -151,8 +155,8 @@ def _vanished_items(items: Int64s, empty_spans: Int64s) -> tuple[list[int], list
     """
     taken = np.flatnonzero(items[TAKE] >= 0)
     causes = np.concatenate((taken, np.full(empty_spans.shape[1], -1)))
-    begins = np.concatenate((items[PUT_FROM, taken], empty_spans[0]))
-    ends = np.concatenate((items[TAKE_BY, taken], empty_spans[1]))
+    begins = np.concatenate((items[PUT_EARLIEST, taken], empty_spans[0]))
+    ends = np.concatenate((items[TAKE_LATEST, taken], empty_spans[1]))
     by_begin = np.argsort(begins, kind="stable")
     causes, begins, ends = causes[by_begin], begins[by_begin], ends[by_begin]
     # ``first[i]`` is the take that ended first, among those from i on.
@@ -163,10 +167,10 @@ def _vanished_items(items: Int64s, empty_spans: Int64s) -> tuple[list[int], list
             best = i
         first[i] = best
     untaken = np.flatnonzero(items[TAKE] < 0)
-    after = np.searchsorted(begins, items[PUT_BY, untaken], side="right")
+    after = np.searchsorted(begins, items[PUT_LATEST, untaken], side="right")
     untaken, after = untaken[after < causes.size], after[after < causes.size]
     behind, deadlines = causes[first[after]], ends[first[after]]
-    order = np.lexsort((items[PUT_BY, untaken], deadlines))
+    order = np.lexsort((items[PUT_LATEST, untaken], deadlines))
     return untaken[order].tolist(), deadlines[order].tolist(), behind[order].tolist()
 
 
@@ -185,7 +189,7 @@ def _assign_indeterminate_takes(rows: Rows, key: int) -> tuple[Int64s, list[int]
     vanished = _vanished_items(items, empty_spans)[0]
     for item, i in zip(vanished, indeterminate_takes, strict=False):
         items[TAKE, item] = i
-        items[TAKE_FROM, item] = max(rows.invoked[i], items[PUT_FROM, item])
+        items[TAKE_EARLIEST, item] = max(rows.invoked[i], items[PUT_EARLIEST, item])
     return np.ascontiguousarray(items), empty_takes, indeterminate_takes[len(vanished) :]
 
 
@@ -213,14 +217,14 @@ def _assignment_fits(rows: Rows, key: int) -> bool:
     )
 
 
-def _linearization(rows: Rows, key: int, fifo: bool) -> Int64s:
+def _linearization(rows: Rows, key: int, is_fifo: bool) -> Int64s:
     items, empty_takes, _ = (
-        _assign_indeterminate_takes(rows, key) if fifo else match_items_of_key(rows, key)
+        _assign_indeterminate_takes(rows, key) if is_fifo else match_items_of_key(rows, key)
     )
     item_count = items.shape[1]
     empty_at = empty_times(rows, items, empty_takes)
-    if fifo:
-        segment = np.searchsorted(np.sort(empty_at), items[TAKE_FROM], side="left")
+    if is_fifo:
+        segment = np.searchsorted(np.sort(empty_at), items[TAKE_EARLIEST], side="left")
         puts, takes = np.empty((2, item_count), dtype=np.int64)
         order = _fifo_order(np.ascontiguousarray(items))
         order = order[np.argsort(segment[order], kind="stable")]
@@ -228,8 +232,8 @@ def _linearization(rows: Rows, key: int, fifo: bool) -> Int64s:
         rank = np.empty(item_count, dtype=np.int64)
         rank[order] = np.arange(item_count)
     else:
-        takes = items[TAKE_FROM]
-        puts = np.minimum(items[PUT_BY], takes)
+        takes = items[TAKE_EARLIEST]
+        puts = np.minimum(items[PUT_LATEST], takes)
         rank = np.arange(item_count)
         segment = np.searchsorted(np.sort(empty_at), takes, side="left")
     taken = items[TAKE] >= 0
@@ -243,7 +247,7 @@ def _linearization(rows: Rows, key: int, fifo: bool) -> Int64s:
 
 @jit
 def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, result, values, fifo, codes, culprits
+    starts, kind, outcome, invoked, completed, argument, result, values, is_fifo, codes, culprits
 ):
     putter = np.full(values + 1, -1, dtype=np.int64)
     taker = np.full(values + 1, -1, dtype=np.int64)
@@ -256,7 +260,7 @@ def _decide(  # type: ignore[no-untyped-def]
             putter, taker, items, empty_takes, indeterminate_takes, culprits[key],
         )  # fmt: skip
         vanished = 0
-        if code == VALID and fifo:
+        if code == VALID and is_fifo:
             code = _check_fifo(items, item_count, culprits[key])
             if code == VALID:
                 code, vanished = _check_vanished(
@@ -278,17 +282,17 @@ def _decide(  # type: ignore[no-untyped-def]
 @jit
 def _check_fifo(items, item_count, culprits):  # type: ignore[no-untyped-def]
     """Return ``WRONG_ORDER`` if an item overtook another in the queue, else ``VALID``."""
-    order = argsort(items[PUT_BY, :item_count])
+    order = argsort(items[PUT_LATEST, :item_count])
     i, last = 0, -1
     for item in range(item_count):
-        while i < item_count and items[PUT_BY, order[i]] < items[PUT_FROM, item]:
+        while i < item_count and items[PUT_LATEST, order[i]] < items[PUT_EARLIEST, item]:
             before = order[i]
             if items[TAKE, before] >= 0 and (
-                last < 0 or items[TAKE_FROM, before] > items[TAKE_FROM, last]
+                last < 0 or items[TAKE_EARLIEST, before] > items[TAKE_EARLIEST, last]
             ):
                 last = before
             i += 1
-        if last >= 0 and items[TAKE_FROM, last] > items[TAKE_BY, item]:
+        if last >= 0 and items[TAKE_EARLIEST, last] > items[TAKE_LATEST, item]:
             culprits[0], culprits[1] = items[PUT, last], items[PUT, item]
             culprits[2], culprits[3] = items[TAKE, item], items[TAKE, last]
             return WRONG_ORDER
@@ -308,7 +312,7 @@ def _check_vanished(items, item_count, indeterminate_takes, indeterminate_count,
     for item in range(item_count - 1, -1, -1):
         earliest[item] = earliest[item + 1]
         if items[TAKE, item] >= 0 and (
-            earliest[item] < 0 or items[TAKE_BY, item] < items[TAKE_BY, earliest[item]]
+            earliest[item] < 0 or items[TAKE_LATEST, item] < items[TAKE_LATEST, earliest[item]]
         ):
             earliest[item] = item
     vanished = np.empty(item_count, dtype=np.int64)
@@ -320,13 +324,13 @@ def _check_vanished(items, item_count, indeterminate_takes, indeterminate_count,
             left, right = 0, item_count
             while left < right:
                 middle = (left + right) // 2
-                if items[PUT_FROM, middle] > items[PUT_BY, item]:
+                if items[PUT_EARLIEST, middle] > items[PUT_LATEST, item]:
                     right = middle
                 else:
                     left = middle + 1
             if earliest[left] >= 0:
                 vanished[count], behind[count] = item, earliest[left]
-                deadline[count] = items[TAKE_BY, earliest[left]]
+                deadline[count] = items[TAKE_LATEST, earliest[left]]
                 count += 1
     order = argsort(deadline[:count])
     for i in range(count):
@@ -352,13 +356,13 @@ def _fifo_order(items):  # type: ignore[no-untyped-def]
     order = np.empty(item_count, dtype=np.int64)
     ready = np.empty(item_count, dtype=np.int64)
     waiting, count = 0, 0
-    begins = (argsort(items[PUT_FROM]), argsort(items[TAKE_FROM]))
-    ends = (argsort(items[PUT_BY]), argsort(items[TAKE_BY]))
+    begins = (argsort(items[PUT_EARLIEST]), argsort(items[TAKE_EARLIEST]))
+    ends = (argsort(items[PUT_LATEST]), argsort(items[TAKE_LATEST]))
     begun, ended = np.zeros(2, dtype=np.int64), np.zeros(2, dtype=np.int64)
     while count < item_count:
         for side in range(2):
-            first = PUT_FROM if side == 0 else TAKE_FROM
-            last = PUT_BY if side == 0 else TAKE_BY
+            first = PUT_EARLIEST if side == 0 else TAKE_EARLIEST
+            last = PUT_LATEST if side == 0 else TAKE_LATEST
             while done[ends[side][ended[side]]]:
                 ended[side] += 1
             limit = items[last, ends[side][ended[side]]]
@@ -390,6 +394,6 @@ def _assign_times(order, segment, empty_at, items, puts, takes):  # type: ignore
         item = order[i]
         if segment[item] > 0:
             put = max(put, empty_at[segment[item] - 1])
-        put = max(put, items[PUT_FROM, item])
-        take = max(take, put, items[TAKE_FROM, item])
+        put = max(put, items[PUT_EARLIEST, item])
+        take = max(take, put, items[TAKE_EARLIEST, item])
         puts[item], takes[item] = put, take

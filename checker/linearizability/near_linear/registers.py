@@ -110,8 +110,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
         culprits,
     )
     return [
-        _answer(rows, key, initial_id, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, initial_id, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
@@ -135,7 +135,7 @@ def _is_ambiguous(rows: Rows, kind: Int64s, initial_id: int) -> bool:
 
 
 def _answer(
-    rows: Rows, key: int, initial_id: int, code: int, core: list[int]
+    rows: Rows, key: int, initial_id: int, code: int, culprits: list[int]
 ) -> Answer[PatternCounterexample]:
     if code == _VALID:
         return Linearizable(lambda: _linearization(rows, key, initial_id))
@@ -143,13 +143,13 @@ def _answer(
         return find_bad_pattern(rows, key, initial_id) or Undecided(reason=_REASONS[code])
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, initial_id, code, core)
+    return _violation(rows, key, initial_id, code, culprits)
 
 
 def _violation(
-    rows: Rows, key: int, initial_id: int, code: int, core: list[int]
+    rows: Rows, key: int, initial_id: int, code: int, contradicting: list[int]
 ) -> PatternCounterexample:
-    """Return a counterexample; ``core`` has the indices of its ops, ``code`` the reason.
+    """Return a counterexample; ``contradicting`` has the indices of its ops, ``code`` the reason.
 
     The evidence must be a violation by itself, so more ops are added to it. Each op that saw a
     value brings in the write of that value. Each indeterminate write brings in an op that saw its
@@ -164,7 +164,7 @@ def _violation(
     installs = ((kind == _WRITE) | swaps) & (outcome != FAILED)
     writer = np.full(len(rows.values) + 1, -1, dtype=np.int64)
     writer[argument[installs]] = np.flatnonzero(installs)
-    culprits = [i - low for i in core if i >= 0]
+    culprits = [i - low for i in contradicting if i >= 0]
     evidence: set[int] = set()
     work = list(culprits)
     while work:

@@ -50,10 +50,10 @@ def _remap_rows(
     match answer:
         case Linearizable(order=order):
             return Linearizable(lambda: row[order()])
-        case PatternCounterexample(evidence=evidence, core=core, hint=hint):
+        case PatternCounterexample(evidence=evidence, culprits=culprits, hint=hint):
             return PatternCounterexample(
                 evidence=tuple(sorted(row[list(evidence)].tolist())),
-                core=tuple(row[list(core)].tolist()),
+                culprits=tuple(row[list(culprits)].tolist()),
                 hint=hint,
             )
         case _:

@@ -149,29 +149,29 @@ def _subset_chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
     new_elements: list[list[Scalar]] = []
     before: frozenset[Any] | None = None
     kinds = {kind for answer in answers for kind in set(map(type, tuple_of(answer)))}
-    plain = has_exact_equality(kinds)
-    members = [_members(answer, plain) for answer in answers]
+    is_exact = has_exact_equality(kinds)
+    members = [_members(answer, is_exact) for answer in answers]
     for i in sorted(range(len(answers)), key=lambda each: len(tuple_of(answers[each]))):
         current = members[i]
         if current is None or (before is not None and not before <= current):
             continue
         if current != before:
             new = current - before if before else current
-            new_elements.append([element if plain else element[1] for element in new])
+            new_elements.append([element if is_exact else element[1] for element in new])
             before = current
         position[i] = len(new_elements) - 1
     return position, new_elements
 
 
-def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
+def _members(answer: Value, is_exact: bool) -> frozenset[Any] | None:
     """Return the elements of a set that was read; None if it is not a set or has a duplicate.
 
-    Unless ``plain`` is true, each element is paired with its type, to tell 1 from True.
+    Unless ``is_exact`` is true, each element is paired with its type, to tell 1 from True.
     """
     if answer is not None and not isinstance(answer, tuple):
         return None
     elements = tuple_of(answer)
-    members = frozenset(elements if plain else zip(map(type, elements), elements, strict=True))
+    members = frozenset(elements if is_exact else zip(map(type, elements), elements, strict=True))
     return members if len(members) == len(elements) else None
 
 
@@ -206,8 +206,8 @@ def decide_from_positions(
         tiebreak,
     )
     return [
-        _answer(rows, key, pos, (effect_time, tiebreak), code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, pos, (effect_time, tiebreak), code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
@@ -222,36 +222,41 @@ def _bool_results(rows: Rows) -> Int64s:
 
 
 def _answer(
-    rows: Rows, key: int, pos: Int64s, sort_keys: tuple[Int64s, Int64s], code: int, core: list[int]
+    rows: Rows,
+    key: int,
+    pos: Int64s,
+    sort_keys: tuple[Int64s, Int64s],
+    code: int,
+    culprits: list[int],
 ) -> Answer[PatternCounterexample]:
     if code == _VALID:
         return Linearizable(lambda: _linearization(rows, key, *sort_keys))
     if code in _REASONS:
         return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, pos, code, core)
+    return _violation(rows, key, pos, code, culprits)
 
 
 def _violation(
-    rows: Rows, key: int, pos: Int64s, code: int, core: list[int]
+    rows: Rows, key: int, pos: Int64s, code: int, contradicting: list[int]
 ) -> PatternCounterexample:
-    """Return a counterexample; ``core`` has the indices of its ops, ``code`` the reason.
+    """Return a counterexample; ``contradicting`` has the indices of its ops, ``code`` the reason.
 
     ``PatternCounterexample.evidence`` also gets the reads that show in what order elements were
     added, and all additions of elements in these reads.
     """
     low, high = rows.span(key)
     kind = rows.kinds(*_CALLS)
-    culprits = [i for i in core if i >= 0]
+    culprits = [i for i in contradicting if i >= 0]
     if code == _UNWRITTEN:
         return counterexample_of(set(), culprits, _HINTS[code])
     answered = low + np.flatnonzero((kind[low:high] == _READ) & (rows.outcome[low:high] == OK))
     reads = [i for i in culprits if kind[i] == _READ]
     if code == _DIVERGED:
-        incompatible = _members(rows.values[rows.result[reads[0]]], plain=False)
+        incompatible = _members(rows.values[rows.result[reads[0]]], is_exact=False)
         if incompatible is None:
             return counterexample_of(set(), culprits, _HINTS[_REPEATED])
         for i in answered.tolist():
-            other = _members(rows.values[rows.result[i]], plain=False)
+            other = _members(rows.values[rows.result[i]], is_exact=False)
             if other is not None and not other <= incompatible and not incompatible <= other:
                 reads.append(i)
                 culprits.append(i)

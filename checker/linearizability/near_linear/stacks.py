@@ -34,11 +34,11 @@ from hearsay.checker.linearizability.near_linear.items import (
     FALSE_EMPTY,
     NEEDS_SEARCH,
     PUT,
-    PUT_BY,
-    PUT_FROM,
+    PUT_EARLIEST,
+    PUT_LATEST,
     TAKE,
-    TAKE_BY,
-    TAKE_FROM,
+    TAKE_EARLIEST,
+    TAKE_LATEST,
     VALID,
     WRONG_ORDER,
     answer_from_code,
@@ -102,14 +102,14 @@ def decide_keys(rows: Rows) -> list[Answer[PatternCounterexample]]:
         culprits,
     )
     return [
-        _answer(rows, key, code, core)
-        for key, (code, core) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
+        _answer(rows, key, code, culprits)
+        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
     ]
 
 
-def _answer(rows: Rows, key: int, code: int, core: list[int]) -> Answer[PatternCounterexample]:
+def _answer(rows: Rows, key: int, code: int, culprits: list[int]) -> Answer[PatternCounterexample]:
     return answer_from_code(
-        code, core, _HINTS, partial(_violation, rows, key), partial(_linearization, rows, key)
+        code, culprits, _HINTS, partial(_violation, rows, key), partial(_linearization, rows, key)
     )
 
 
@@ -139,8 +139,8 @@ def _stack_order(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
        moment at which the stack can still be empty; for other entries, it is ``MIN_TIME``. The
        caller uses these to place the pops that found nothing.
     """
-    held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
-    held = held[np.argsort(items[PUT_BY, held], kind="stable")]
+    held = np.flatnonzero(items[PUT_LATEST] < items[TAKE_EARLIEST])
+    held = held[np.argsort(items[PUT_LATEST, held], kind="stable")]
     steps, empty_until = np.empty((2, 2 * held.size), dtype=np.int64)
     lasting = np.ascontiguousarray(items[:, held])
     count, low, high = _fill_stack_order(lasting, steps, empty_until)
@@ -158,7 +158,7 @@ def _linearization(rows: Rows, key: int) -> Int64s:
     item = np.abs(steps) - 1
     is_push = steps > 0
     ops = np.where(is_push, items[PUT, item], items[TAKE, item])
-    begins = np.where(is_push, items[PUT_FROM, item], items[TAKE_FROM, item])
+    begins = np.where(is_push, items[PUT_EARLIEST, item], items[TAKE_EARLIEST, item])
     # Place each take that found nothing right before the first push onto an empty stack that can
     # wait until after that take.
     bottom_pushes = np.flatnonzero(empty_until != MIN_TIME)
@@ -167,10 +167,10 @@ def _linearization(rows: Rows, key: int) -> Int64s:
     ]
     ops = np.insert(ops, before, np.array(empty_takes, np.int64)[order])
     time = np.maximum.accumulate(np.insert(begins, before, empty_at[order]))
-    instant = np.flatnonzero(items[PUT_BY] >= items[TAKE_FROM])
+    instant = np.flatnonzero(items[PUT_LATEST] >= items[TAKE_EARLIEST])
     pairs = items[[PUT, TAKE]][:, instant].T.ravel()
     ops, later = np.concatenate((ops, pairs)), np.repeat([0, 1], [ops.size, pairs.size])
-    time = np.concatenate((time, np.repeat(items[TAKE_FROM, instant], 2)))
+    time = np.concatenate((time, np.repeat(items[TAKE_EARLIEST, instant], 2)))
     order = np.lexsort((np.arange(ops.size), later, time))
     return np.asarray(ops[order][ops[order] >= 0])
 
@@ -212,11 +212,11 @@ def _lasting_items(items, item_count):  # type: ignore[no-untyped-def]
     Such an item was never popped, or its pop began after its push had ended. An item whose push and
     pop overlap needs no check: it can be pushed and popped at one instant.
     """
-    order = argsort(items[PUT_BY, :item_count])
+    order = argsort(items[PUT_LATEST, :item_count])
     lasting = np.empty((6, item_count), dtype=np.int64)
     count = 0
     for item in order:
-        if items[PUT_BY, item] < items[TAKE_FROM, item]:
+        if items[PUT_LATEST, item] < items[TAKE_EARLIEST, item]:
             lasting[:, count] = items[:, item]
             count += 1
     return lasting[:, :count].copy()
@@ -235,13 +235,13 @@ def _fill_stack_order(items, steps, empty_until):  # type: ignore[no-untyped-def
     covered = np.zeros(item_count + 1, dtype=np.int64)
     reach = np.empty(item_count, dtype=np.int64)
     for item in range(item_count):
-        reach[item] = lower_bound(items[PUT_BY], items[TAKE_FROM, item])
+        reach[item] = lower_bound(items[PUT_LATEST], items[TAKE_EARLIEST, item])
     for item in range(item_count):
         covered[item + 1] += 1
         covered[reach[item]] -= 1
     cover, delta = build_min_tree(np.cumsum(covered[:item_count]))
-    ends = build_max_tree(items[TAKE_FROM])
-    early = build_max_tree(-items[PUT_FROM])
+    ends = build_max_tree(items[TAKE_EARLIEST])
+    early = build_max_tree(-items[PUT_EARLIEST])
     bottoms = build_max_tree(np.full(item_count, MIN_TIME, dtype=np.int64))
     next_item = np.arange(item_count + 1)
     # ``work`` is a stack of tasks: (low, high) arranges a piece, and (item, -1) pops that item. A
@@ -271,16 +271,16 @@ def _fill_stack_order(items, steps, empty_until):  # type: ignore[no-untyped-def
             todo += 2
             continue
         # An item can be at the bottom only if its push began by the first push's deadline.
-        first = items[PUT_BY, low]
+        first = items[PUT_LATEST, low]
         while True:
             item = range_argmax(early, low, high)
             if early[early.size // 2 + item] < -first:
                 break
             set_leaf(early, item, MIN_TIME)
-            set_leaf(bottoms, item, items[TAKE_BY, item])
+            set_leaf(bottoms, item, items[TAKE_LATEST, item])
         bottom = range_argmax(bottoms, low, high)
         last = range_argmax(ends, low, high)
-        if bottoms[bottoms.size // 2 + bottom] < items[TAKE_FROM, last]:
+        if bottoms[bottoms.size // 2 + bottom] < items[TAKE_EARLIEST, last]:
             return count, low, high
         steps[count], empty_until[count] = bottom + 1, first if depth == 0 else MIN_TIME
         count, depth = count + 1, depth + 1

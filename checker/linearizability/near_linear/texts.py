@@ -260,7 +260,7 @@ class _KeyHistory:
             if row in self._text_after:
                 reader = self._derivations[self._text_after[row]].reader
                 evidence |= {reader, *self._source_rows(str(self._text[reader]))}
-        return counterexample_of(evidence, counterexample.core, counterexample.hint)
+        return counterexample_of(evidence, counterexample.culprits, counterexample.hint)
 
     def as_register_ops(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
         """Yield each op as a register op: (index, function, argument, cas's old value, result)."""

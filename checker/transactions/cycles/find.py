@@ -115,7 +115,7 @@ class _CyclicSubgraph:
 
     def __init__(self, graph: Graph, cyclic: Bools, update_txns: UInt8s) -> None:
         src, dst = graph.src[cyclic], graph.dst[cyclic]
-        is_cyclic = np.zeros(graph.nodes, dtype=np.bool_)
+        is_cyclic = np.zeros(graph.node_count, dtype=np.bool_)
         is_cyclic[src] = is_cyclic[dst] = True
         nodes = np.flatnonzero(is_cyclic)
         number = np.cumsum(is_cyclic) - 1
@@ -126,7 +126,7 @@ class _CyclicSubgraph:
         self.edges = np.stack([self.src, self.dst, self.kind, self.key])
         self.nodes = len(nodes)
         self.original_node = nodes
-        self.auxiliary = (nodes >= graph.txns).astype(np.int64)
+        self.auxiliary = (nodes >= graph.txn_count).astype(np.int64)
         self.reads_only = np.zeros(self.nodes, dtype=np.uint8)
         is_txn = self.auxiliary == 0
         self.reads_only[is_txn] = 1 - update_txns[nodes[is_txn]]

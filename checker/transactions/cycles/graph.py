@@ -20,23 +20,25 @@ _KINDS: Final = WW_INFERRED + 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Graph:
-    """The dependencies of a history. Node t < ``txns`` is transaction t; the others are auxiliary.
+    """The dependencies of a history.
+
+    Node t < ``txn_count`` is transaction t; the others are auxiliary.
 
     A dependency may pass through auxiliary nodes, so that a many-to-many relation takes only linear
     space. The first edge of such a path has the kind of the dependency, and the edges out of
     auxiliary nodes have the kind ``common_jit.AUXILIARY``.
 
     Attributes:
-        txns: Number of transactions.
-        nodes: Number of nodes.
+        txn_count: Number of transactions.
+        node_count: Number of nodes.
         src: Shape (e,), the node where each edge begins.
         dst: Shape (e,), the node where it ends.
         kind: Shape (e,), the kind of each edge, such as ``common_jit.WW``.
         key: Shape (e,), the key that causes each edge, or -1 for process and realtime edges.
     """
 
-    txns: int
-    nodes: int
+    txn_count: int
+    node_count: int
     src: Int32s
     dst: Int32s
     kind: UInt8s
@@ -62,28 +64,28 @@ def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
     return mask
 
 
-def adjacency(nodes: int, src: NDArray[Any], jit: Any) -> Adjacency:
+def adjacency(node_count: int, src: NDArray[Any], jit: Any) -> Adjacency:
     """Group edges by their source.
 
     Cost: O(nodes + edges).
     """
-    start = np.zeros(nodes + 1, dtype=np.int64)
+    start = np.zeros(node_count + 1, dtype=np.int64)
     order = np.empty(len(src), dtype=np.int64)
     jit.adjacency(src, start, order)
     return Adjacency(start, order)
 
 
-def strong_components(nodes: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
+def strong_components(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
     """Return the number of strongly connected components, and the component of each node.
 
     The components are numbered in reverse topological order, sinks first.
     """
-    jit = jit_functions(nodes + 2 * len(src))
-    by_source = adjacency(nodes, src, jit)
-    component = np.full(nodes, -1, dtype=np.int32)
-    index = np.full(nodes, -1, dtype=np.int32)
-    low, stack, path = (np.empty(nodes + 1, dtype=np.int32) for _ in range(3))
-    cursor = np.empty(nodes, dtype=np.int64)
+    jit = jit_functions(node_count + 2 * len(src))
+    by_source = adjacency(node_count, src, jit)
+    component = np.full(node_count, -1, dtype=np.int32)
+    index = np.full(node_count, -1, dtype=np.int32)
+    low, stack, path = (np.empty(node_count + 1, dtype=np.int32) for _ in range(3))
+    cursor = np.empty(node_count, dtype=np.int64)
     count = jit.components(
         by_source.start, by_source.order, dst, component, index, low, stack, path, cursor
     )
@@ -95,8 +97,8 @@ def cyclic_edge_mask(graph: Graph) -> Bools:
 
     Cost: O(nodes + edges).
     """
-    count, component = strong_components(graph.nodes, graph.src, graph.dst)
-    if count == graph.nodes:
+    count, component = strong_components(graph.node_count, graph.src, graph.dst)
+    if count == graph.node_count:
         return np.zeros(len(graph.src), dtype=np.bool_)
     within: Bools = component[graph.src] == component[graph.dst]
     return within

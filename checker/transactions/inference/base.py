@@ -120,8 +120,8 @@ class Edges:
         overwritten = np.flatnonzero(kind == WW)
         kind[overwritten[columns.outcome[self.src[overwritten]] != OK]] = WW_INFERRED
         return Graph(
-            txns=txns,
-            nodes=self.nodes,
+            txn_count=txns,
+            node_count=self.nodes,
             src=self.src[: self.count],
             dst=self.dst[: self.count],
             kind=kind,

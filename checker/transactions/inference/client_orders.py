@@ -18,7 +18,7 @@ def with_client_orders(inferred: Inferred) -> Graph:
     """
     columns, graph, committed = inferred.columns, inferred.graph, inferred.committed
     jit = jit_functions(estimate_steps(columns))
-    txns = graph.txns
+    txns = graph.txn_count
     capacity = len(graph.src) + 4 * txns
     src, dst, key = (np.empty(capacity, dtype=np.int32) for _ in range(3))
     kind = np.empty(capacity, dtype=np.uint8)
@@ -34,7 +34,7 @@ def with_client_orders(inferred: Inferred) -> Graph:
         columns.completed,
         np.argsort(columns.completed, kind="stable"),
         committed,
-        graph.nodes,
+        graph.node_count,
         edges,
         src,
         dst,
@@ -42,5 +42,10 @@ def with_client_orders(inferred: Inferred) -> Graph:
         key,
     )
     return Graph(
-        txns=txns, nodes=nodes, src=src[:edges], dst=dst[:edges], kind=kind[:edges], key=key[:edges]
+        txn_count=txns,
+        node_count=nodes,
+        src=src[:edges],
+        dst=dst[:edges],
+        kind=kind[:edges],
+        key=key[:edges],
     )

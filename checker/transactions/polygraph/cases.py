@@ -76,21 +76,27 @@ class CaseSearch:
         accesses: Its reads and writes.
         model: A key of ``FORBIDDEN_ANOMALY``.
         budget: Only its deadline is used.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
 
     Attributes:
         cases: After the answer ``NO_ORDER``, cases that cover every order of writes without G1c.
     """
 
     def __init__(
-        self, inferred: Inferred, accesses: Accesses, model: str, budget: Budget, *, lists: bool
+        self,
+        inferred: Inferred,
+        accesses: Accesses,
+        model: str,
+        budget: Budget,
+        *,
+        is_list_append: bool,
     ) -> None:
         self._inferred = inferred
         self._accesses = accesses
         self._model = model
         self._budget = budget
-        self._describer = TxnDescriber(inferred, lists=lists)
-        self._lists = lists
+        self._describer = TxnDescriber(inferred, is_list_append=is_list_append)
+        self._is_list_append = is_list_append
         self._polygraph = polygraph_of(
             inferred,
             inferred.graph,
@@ -98,7 +104,7 @@ class CaseSearch:
             ignored_edges=(PROCESS, REALTIME, RW),
             is_snapshot=False,
         )
-        self._successors: list[list[int]] = [[] for _ in range(self._polygraph.nodes)]
+        self._successors: list[list[int]] = [[] for _ in range(self._polygraph.node_count)]
         for src, dst in zip(
             self._polygraph.src.tolist(), self._polygraph.dst.tolist(), strict=True
         ):
@@ -132,7 +138,7 @@ class CaseSearch:
         case = self._forbidden_cycle(rank)
         if case is None:
             return None
-        initial = self._accesses.txns - 1
+        initial = self._accesses.txn_count - 1
         assumptions = [pair for pair in dict.fromkeys(case.assumptions) if pair[0] != initial]
         conflict_set = {pair for pair in assumptions if pair in fixed}
         cases: tuple[Case, ...] = ()
@@ -157,13 +163,13 @@ class CaseSearch:
         Within what is known and ``fixed``, transactions commit in the order in which they ended.
         """
         polygraph = self._polygraph
-        degree = np.bincount(polygraph.dst, minlength=polygraph.nodes).tolist()
+        degree = np.bincount(polygraph.dst, minlength=polygraph.node_count).tolist()
         successors = list(self._successors)
         for first, second in fixed:
             successors[first] = [*successors[first], second]
             degree[second] += 1
         priority = polygraph.priority.tolist()
-        ready = [(priority[node], node) for node in range(polygraph.nodes) if not degree[node]]
+        ready = [(priority[node], node) for node in range(polygraph.node_count) if not degree[node]]
         heapify(ready)
         order = []
         while ready:
@@ -172,14 +178,14 @@ class CaseSearch:
                 degree[node] -= 1
                 if not degree[node]:
                     heappush(ready, (priority[node], node))
-        return np.argsort(order) if len(order) == polygraph.nodes else None
+        return np.argsort(order) if len(order) == polygraph.node_count else None
 
     def _cyclic_pairs(self, fixed: Sequence[Pair]) -> frozenset[Pair]:
         """Return the pairs that lie on a cycle of ``fixed`` and the known order."""
         first, second = np.array(fixed, dtype=np.int32).reshape(-1, 2).T
         polygraph = self._polygraph
         _, component = strong_components(
-            polygraph.nodes, np.append(polygraph.src, first), np.append(polygraph.dst, second)
+            polygraph.node_count, np.append(polygraph.src, first), np.append(polygraph.dst, second)
         )
         return frozenset(pair for pair in fixed if component[pair[0]] == component[pair[1]])
 
@@ -198,7 +204,7 @@ class CaseSearch:
         dst = successor[version]
         kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [len(order), len(read)])
         graph = self._inferred.graph
-        new = (dst >= 0) & (src != dst) & (src < graph.txns)
+        new = (dst >= 0) & (src != dst) & (src < graph.txn_count)
         graph = replace(
             graph,
             src=np.append(graph.src, src[new]),
@@ -236,8 +242,14 @@ class CaseSearch:
         )
         is_update = self._model == "update-atomic"
         for row in np.flatnonzero(columns.outcome == OK).tolist():
-            reads = [m for m in self._describer.micro_ops(row) if columns.f[m] == READ]
-            sources = [(self._source(m, row), int(columns.key[m])) for m in reads]
+            reads = [
+                micro_op
+                for micro_op in self._describer.micro_ops(row)
+                if columns.f[micro_op] == READ
+            ]
+            sources = [
+                (self._source(micro_op, row), int(columns.key[micro_op])) for micro_op in reads
+            ]
             written = self._keys_written(row) if is_update else set()
             for i, (source, key) in enumerate(sources):
                 if source is None or not self._inferred.external[reads[i]]:
@@ -253,20 +265,20 @@ class CaseSearch:
                         overwrote = Step(src=missed, dst=row, kind=WW, key=min(both))
                         yield Case(((source, missed), (missed, row)), (miss, overwrote))
 
-    def _source(self, m: int, row: int) -> int | None:
-        """Return the other transaction whose write the read ``m`` saw, or None if there is none.
+    def _source(self, micro_op: int, row: int) -> int | None:
+        """Return the other transaction whose write a read saw, or None if there is none.
 
         The initial state counts as a transaction, numbered as in ``Accesses``.
         """
         writes = self._inferred.writes
-        for version in reversed(self._describer.versions_read(m)):
+        for version in reversed(self._describer.versions_read(micro_op)):
             if writes.repeated[version] or writes.writer[version] < 0:
                 return None
             if (writer := int(writes.txn_of[writes.writer[version]])) != row:
                 return writer
-            if not self._lists:
+            if not self._is_list_append:
                 return None
-        return self._accesses.txns - 1
+        return self._accesses.txn_count - 1
 
     def _keys_written(self, row: int) -> set[int]:
         accesses = self._accesses

@@ -109,8 +109,8 @@ class ReachabilityMatrix:
         self._accesses = accesses
         self._dst = dst
         self._jit = jit
-        self._out = adjacency(accesses.txns, src, jit)
-        self.topo_order = topological_order(accesses.txns, self._out, dst, jit)
+        self._out = adjacency(accesses.txn_count, src, jit)
+        self.topo_order = topological_order(accesses.txn_count, self._out, dst, jit)
 
     def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
         """Yield the bit matrix of the causal order in blocks of columns that fit into memory.
@@ -118,7 +118,7 @@ class ReachabilityMatrix:
         Each item is (index of the block's first column, block). The bit in row t and column u is
         set if transaction t causally precedes transaction u.
         """
-        txns = self._accesses.txns
+        txns = self._accesses.txn_count
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
         for first in range(0, txns, 64 * width):
             reach = np.zeros((txns, width), dtype=np.uint64)
@@ -180,15 +180,15 @@ class VectorClocks:
         self._chains = chains
         self._dst = dst
         self._jit = jit
-        self._out = adjacency(accesses.txns, src, jit)
-        self.topo_order = topological_order(accesses.txns, self._out, dst, jit)
+        self._out = adjacency(accesses.txn_count, src, jit)
+        self.topo_order = topological_order(accesses.txn_count, self._out, dst, jit)
 
     def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
         """Yield the vector clocks in blocks of columns, as (index of first column, block)."""
         accesses, chains = self._accesses, self._chains
-        width = min(chains.count, 1 + BLOCK_BYTES // accesses.txns // 4)
+        width = min(chains.count, 1 + BLOCK_BYTES // accesses.txn_count // 4)
         for first in range(0, chains.count, width):
-            clock = np.zeros((accesses.txns, min(width, chains.count - first)), dtype=np.int32)
+            clock = np.zeros((accesses.txn_count, min(width, chains.count - first)), dtype=np.int32)
             self._jit.advance_clocks(
                 self.topo_order,
                 self._out.start,
@@ -255,7 +255,7 @@ def read_atomic_overwrites(accesses: Accesses, process: Int64s | None, jit: Any)
             writes of the earlier transactions of its process.
         jit: The JIT functions, as returned by ``jit_functions``.
     """
-    key, txns = accesses.key, accesses.txns
+    key, txns = accesses.key, accesses.txn_count
     sequence = np.arange(txns - 1) if process is None else stable_argsort(densify(process))
     keys = 0 if process is None else int(key.max(initial=-1)) + 1
     source = accesses.writer[accesses.read]

@@ -59,7 +59,7 @@ def explain_no_order(
     infer: Infer,
     budget: Budget,
     *,
-    lists: bool,
+    is_list_append: bool,
 ) -> Finding:
     """Describe why a history lacks the order that ``model`` demands.
 
@@ -69,15 +69,19 @@ def explain_no_order(
         describer: The helper that describes transactions in text.
         infer: The function that made ``inferred``; it is applied to subsets of the transactions.
         budget: Limits the time spent on reducing the evidence to a few transactions.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
     """
 
     def part(rows: tuple[int, ...]) -> Inferred:
         subset = np.array(rows, dtype=np.int64)
-        return infer(subhistory(inferred.columns, inferred.writes, subset, lists=lists))
+        return infer(
+            subhistory(inferred.columns, inferred.writes, subset, is_list_append=is_list_append)
+        )
 
     def solver_for(subset: Inferred) -> OrderSolver:
-        return OrderSolver(subset, with_client_orders(subset), budget, lists=lists)
+        return OrderSolver(
+            subset, with_client_orders(subset), budget, is_list_append=is_list_append
+        )
 
     @cache
     def fails(rows: tuple[int, ...]) -> bool:
@@ -95,7 +99,7 @@ def explain_no_order(
     jit_functions(_EXPECTED_CHECKS * estimate_steps(inferred.columns))
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
-    if model in ORDER_SPECS and not lists and txns <= REFUTER_TXNS_MAX:
+    if model in ORDER_SPECS and not is_list_append and txns <= REFUTER_TXNS_MAX:
         refuter = TransactionRefuter(inferred, ORDER_SPECS[model])
         rows = shrink_txns(
             refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
@@ -112,8 +116,10 @@ def explain_no_order(
     if len(rows) > _PROOF_TXNS_MAX:
         return Finding(kind=spec.anomaly, txns=rows, description=description)
     shrunk = part(rows)
-    shrunk_describer = TxnDescriber(shrunk, lists=lists)
-    proof = ProofBuilder(shrunk, shrunk_describer, spec.kind, spec.ignored_edges, lists=lists)
+    shrunk_describer = TxnDescriber(shrunk, is_list_append=is_list_append)
+    proof = ProofBuilder(
+        shrunk, shrunk_describer, spec.kind, spec.ignored_edges, is_list_append=is_list_append
+    )
     lines = proof.lines() or tuple(
         f"T{reader + 1} is a final read, so {shrunk_describer.value(version)} was written last to"
         f" {shrunk_describer.key(int(shrunk.columns.version_key[version]))}"
@@ -122,7 +128,9 @@ def explain_no_order(
     headline = ""
     if spec.kind == "past" and proof.stale is not None:
         reader, key, seen, later = proof.stale
-        value = shrunk_describer.value(seen) if seen >= 0 else shrunk_describer.initial(key)
+        value = (
+            shrunk_describer.value(seen) if seen >= 0 else shrunk_describer.describe_initial(key)
+        )
         what = f"read {shrunk_describer.key(key)} -> {value}"
         what += f", although its causal past has the newer value {shrunk_describer.value(later)}"
         description, headline = (

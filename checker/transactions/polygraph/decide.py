@@ -112,7 +112,7 @@ class OrderSolver:
         inferred: The history, with what was inferred from its reads and writes.
         graph: Its dependencies, with process and realtime edges.
         budget: Time and memory limits; exceeding them gives the answer TIME_LIMIT or MEMORY_LIMIT.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
         broken: Consistency models that the history is already known to violate.
 
     Attributes:
@@ -126,22 +126,22 @@ class OrderSolver:
         graph: Graph,
         budget: Budget,
         *,
-        lists: bool,
+        is_list_append: bool,
         broken: Iterable[str] = (),
     ) -> None:
         self._inferred = inferred
         self._graph = graph
         self.budget = budget
-        self._lists = lists
+        self._is_list_append = is_list_append
         self.answers = dict.fromkeys(broken, Solution.NO_ORDER)
 
     @cached_property
     def _accesses(self) -> Accesses:
-        return accesses_of(self._inferred, lists=self._lists)
+        return accesses_of(self._inferred, is_list_append=self._is_list_append)
 
     @cached_property
     def _are_writes_ordered(self) -> bool:
-        if not self._lists:
+        if not self._is_list_append:
             return are_writes_ordered(self._accesses)
         unseen = self._accesses.key[~self._accesses.has_position]
         return len(distinct(unseen)) == len(unseen)
@@ -166,7 +166,9 @@ class OrderSolver:
             )
         if equivalent in _CYCLE_BASED or self._cycles_decide_model(equivalent):
             return Solution.ORDER
-        free = ["serializable"] if self._lists else []  # The check for cycles has decided it.
+        free = (
+            ["serializable"] if self._is_list_append else []
+        )  # The check for cycles has decided it.
         if (implied := self._implied_answer(model, [*free, *ORDER_SPECS])) is not None:
             return implied
         if tries_cases and equivalent in FORBIDDEN_ANOMALY:
@@ -182,7 +184,9 @@ class OrderSolver:
 
     def case_search(self, model: str) -> CaseSearch:
         """Return the search that decides ``model``, a key of ``FORBIDDEN_ANOMALY``."""
-        return CaseSearch(self._inferred, self._accesses, model, self.budget, lists=self._lists)
+        return CaseSearch(
+            self._inferred, self._accesses, model, self.budget, is_list_append=self._is_list_append
+        )
 
     def _implied_answer(self, model: str, others: Iterable[str]) -> Solution | None:
         """Return the answer that follows from a stronger or weaker one of ``others``, if any."""
@@ -199,7 +203,11 @@ class OrderSolver:
 
         Our checks for such models assume that all reads agree.
         """
-        return self._lists and model in _SESSION_MODELS and bool(self._inferred.unordered.any())
+        return (
+            self._is_list_append
+            and model in _SESSION_MODELS
+            and bool(self._inferred.unordered.any())
+        )
 
     def _decide_cached(self, model: str) -> Solution:
         if self._is_unsupported(model):
@@ -213,7 +221,7 @@ class OrderSolver:
         return answer
 
     def _decide(self, spec: OrderSpec) -> Solution:
-        if self._lists and self._cycles_decide_spec(spec):
+        if self._is_list_append and self._cycles_decide_spec(spec):
             return Solution.ORDER
         is_visibility_model = spec.kind not in ("serial", "snapshot")
         polygraph = polygraph_of(
@@ -232,8 +240,8 @@ class OrderSolver:
             self.budget,
             causal=spec.kind != "atomic",
             sessions=PROCESS not in spec.ignored_edges,
-            converges=self._lists or spec.kind != "past",
-            lists=self._lists,
+            converges=self._is_list_append or spec.kind != "past",
+            is_list_append=self._is_list_append,
         )
 
     def _cycles_decide_spec(self, spec: OrderSpec) -> bool:
@@ -255,7 +263,7 @@ class OrderSolver:
         """
         if model in UNTESTED | _NOT_CYCLE_BASED:
             return False
-        if self._lists and model in _SESSION_MODELS | {"monotonic-atomic-view", "prefix"}:
+        if self._is_list_append and model in _SESSION_MODELS | {"monotonic-atomic-view", "prefix"}:
             return True  # For these, appends that nobody saw can follow the order that is known.
         # No class of cycles covers all that these models forbid.
         is_missed = model in _SESSION_MODELS | {"monotonic-atomic-view", "update-atomic"}

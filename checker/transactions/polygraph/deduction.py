@@ -33,7 +33,7 @@ def bytes_to_deduce(polygraph: Polygraph) -> int:
     accesses = polygraph.accesses
     writes = np.bincount(accesses.key[~accesses.has_position])
     pairs = int(np.sum(writes * (writes - 1))) // 2
-    return pairs * _PAIR_BYTES + polygraph.nodes * polygraph.events // 8
+    return pairs * _PAIR_BYTES + polygraph.node_count * polygraph.event_count // 8
 
 
 def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
@@ -63,11 +63,11 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     return replace(polygraph, src=src, dst=dst, priority=paths.estimate_times())
 
 
-def topological_order(nodes: int, out: Adjacency, dst: Int32s, jit: Any) -> Int64s | None:
+def topological_order(node_count: int, out: Adjacency, dst: Int32s, jit: Any) -> Int64s | None:
     """Return the nodes in topological order, or None if there is a cycle."""
-    degree, sequence = (np.zeros(nodes, dtype=np.int64) for _ in range(2))
+    degree, sequence = (np.zeros(node_count, dtype=np.int64) for _ in range(2))
     placed = jit.topological_sort(out.start, out.order, dst, degree, sequence)
-    return sequence if placed == nodes else None
+    return sequence if placed == node_count else None
 
 
 class _Reachability:
@@ -82,10 +82,10 @@ class _Reachability:
         self._polygraph = polygraph
         self._first, self._second = _unordered_write_pairs(polygraph.accesses)
         self._jit = jit_functions(
-            8 * len(self._first) + len(polygraph.src) * polygraph.events // 64
+            8 * len(self._first) + len(polygraph.src) * polygraph.event_count // 64
         )
         self._reach: NDArray[np.uint64] = np.empty(
-            (polygraph.nodes, (polygraph.events + 63) // 64), dtype=np.uint64
+            (polygraph.node_count, (polygraph.event_count + 63) // 64), dtype=np.uint64
         )
         self.src = polygraph.src[:0]
         self.dst = polygraph.dst[:0]
@@ -94,7 +94,7 @@ class _Reachability:
 
     def add(self, src: Int32s, dst: Int32s) -> None:
         """Add those of the edges that would lie on no cycle."""
-        nodes = self._polygraph.nodes
+        nodes = self._polygraph.node_count
         all_src, all_dst = np.append(self.src, src), np.append(self.dst, dst)
         out = adjacency(nodes, all_src, self._jit)
         sequence = topological_order(nodes, out, all_dst, self._jit)
@@ -133,13 +133,13 @@ class _Reachability:
 
     def estimate_times(self) -> Int64s:
         """Estimate the time of each node: of the moments ordered with it, the share before it."""
-        events = self._polygraph.events
+        events = self._polygraph.event_count
         before, after = np.ones((2, events), dtype=np.int64)
         for u in range(events):
             reached = np.unpackbits(self._reach[u].view(np.uint8), count=events, bitorder="little")
             before += reached
             after[u] += np.count_nonzero(reached)
-        times = np.zeros(self._polygraph.nodes, dtype=np.int64)
+        times = np.zeros(self._polygraph.node_count, dtype=np.int64)
         times[:events] = _TIME_SCALE * before // (before + after)
         return times
 

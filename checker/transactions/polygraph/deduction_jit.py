@@ -174,7 +174,7 @@ def deduce(
     reader_offset: Array,
     reader: Array,
     position: Array,
-    events: int,
+    event_count: int,
     ordered: int,
     visible: Array,
     order: Array,
@@ -187,7 +187,7 @@ def deduce(
     Args:
         entries: The writes to consider, as ascending indices into ``key`` and ``writer``.
         position: The index of each transaction's first row in ``order``, or -1 if it is left out.
-        events: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
+        event_count: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
         ordered: Says what the consistency model requires to be in one total order: ``ORDER_ALL``
             transactions, only the ``ORDER_WRITES``, or ``ORDER_NOTHING``.
         visible: ``visible[u, v]`` is 1 if v must see u's writes; for ``ORDER_ALL``, this is
@@ -203,13 +203,13 @@ def deduce(
             for flip in range(2):
                 a, b = (entries[i], entries[j]) if flip == 0 else (entries[j], entries[i])
                 y = position[writer[b]]
-                if order[y, position[writer[a]] + events - 1]:
+                if order[y, position[writer[a]] + event_count - 1]:
                     impossible |= 1 << flip
                     follows = True
                     continue
                 for at in range(reader_offset[a], reader_offset[a + 1]):
                     r = position[reader[at]]
-                    if r >= 0 and r != y and visible[y + events - 1, r]:
+                    if r >= 0 and r != y and visible[y + event_count - 1, r]:
                         impossible |= 1 << flip
                         break
             if impossible == 3 and (ordered != ORDER_NOTHING or follows):
@@ -217,7 +217,7 @@ def deduce(
             if impossible == 0 or ordered == ORDER_NOTHING:
                 continue
             a, b = (entries[i], entries[j]) if impossible == 2 else (entries[j], entries[i])
-            x = position[writer[a]] + events - 1
+            x = position[writer[a]] + event_count - 1
             y = position[writer[b]]
             added += not order[x, y]
             order[x, y] = 1
@@ -225,7 +225,7 @@ def deduce(
                 continue
             for at in range(reader_offset[a], reader_offset[a + 1]):
                 r = position[reader[at]]
-                if r >= 0 and r != y and not order[r, y + events - 1]:
-                    order[r, y + events - 1] = 1
+                if r >= 0 and r != y and not order[r, y + event_count - 1]:
+                    order[r, y + event_count - 1] = 1
                     added += 1
     return added

@@ -104,7 +104,7 @@ class ProofBuilder:
         order_kind: The kind of order that the consistency model demands, such as "serial"; see
             ``OrderSpec``.
         ignored_edges: The kinds of edges (``PROCESS``, ``REALTIME``) that this order may ignore.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
     """
 
     def __init__(
@@ -114,12 +114,12 @@ class ProofBuilder:
         order_kind: str,
         ignored_edges: tuple[int, ...],
         *,
-        lists: bool,
+        is_list_append: bool,
     ) -> None:
         self._inferred = inferred
         self._describer = describer
         self._order_kind = order_kind
-        self._lists = lists
+        self._is_list_append = is_list_append
         self._commit = int(order_kind == "snapshot")
         self._out_edges: dict[TxnEvent, list[_Edge]] = {}
         self._conclusions: list[_Conclusion] = []
@@ -389,10 +389,12 @@ class ProofBuilder:
         """
         read = f"read {self._describer.key(first.key)}"
         if first.version < 0:
-            read += f" -> {self._describer.initial(first.key)}"
+            read += f" -> {self._describer.describe_initial(first.key)}"
         else:
             value = self._describer.value(first.version)
-            read += f" {'up to' if self._lists else '->'} {value} from {_name(first.writer)}"
+            read += (
+                f" {'up to' if self._is_list_append else '->'} {value} from {_name(first.writer)}"
+            )
         return (
             f"{read}, not the {self._describer.value(second.version)} from {_name(second.writer)}"
         )

@@ -35,7 +35,7 @@ class IncrementalOrder:
     def __init__(self, polygraph: Polygraph, topo_order: Int64s, jit: Any) -> None:
         self._polygraph = polygraph
         self._jit = jit
-        nodes, accesses = polygraph.nodes, polygraph.accesses
+        nodes, accesses = polygraph.node_count, polygraph.accesses
         src, dst = polygraph.src, polygraph.dst
         forward, backward = adjacency(nodes, src, jit), adjacency(nodes, dst, jit)
         self._start = np.stack([forward.start, backward.start])
@@ -53,7 +53,9 @@ class IncrementalOrder:
         self._parent = _unset(nodes)
         self._label = _unset(nodes)
         self._txn_of = _unset(nodes)
-        self._txn_of[polygraph.begin] = self._txn_of[polygraph.commit] = np.arange(accesses.txns)
+        self._txn_of[polygraph.begin] = self._txn_of[polygraph.commit] = np.arange(
+            accesses.txn_count
+        )
         self._current = _unset(int(accesses.key.max(initial=-1)) + 1)
         self._log = _unset(len(accesses.key), 3)
         self._replayed = self._log_size = 0

@@ -27,7 +27,7 @@ class Accesses:
     numbered in order of key. An extra transaction, numbered last, writes every key's initial state.
 
     Attributes:
-        txns: Number of transactions, including the extra one.
+        txn_count: Number of transactions, including the extra one.
         writer: The transaction that made each write.
         key: The key of each write.
         has_position: True for each append that a read saw, so that its position in the list is
@@ -39,7 +39,7 @@ class Accesses:
         read_offset, read: Likewise, the writes of others that transaction t read.
     """
 
-    txns: int
+    txn_count: int
     writer: Int32s
     key: Int32s
     has_position: Bools
@@ -58,8 +58,8 @@ class Polygraph:
     A *moment* is the start or the commit of a transaction.
 
     Attributes:
-        nodes: Number of moments and auxiliary nodes.
-        events: Number of moments; these are the first nodes.
+        node_count: Number of moments and auxiliary nodes.
+        event_count: Number of moments; these are the first nodes.
         begin, commit: The nodes at which each transaction starts and commits. They are one and the
             same node, except under snapshot isolation.
         src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
@@ -69,8 +69,8 @@ class Polygraph:
     """
 
     accesses: Accesses
-    nodes: int
-    events: int
+    node_count: int
+    event_count: int
     begin: Int32s
     commit: Int32s
     src: Int32s
@@ -79,7 +79,7 @@ class Polygraph:
     process: Int64s
 
 
-def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
+def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
     """Collect the committed writes of a history and the reads that saw them.
 
     A read is left out unless the value that it saw has exactly one possible writer.
@@ -111,10 +111,10 @@ def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
     by_reader, by_writer = map(stable_argsort, (reader, writer))
     has_position = np.append(inferred.position, np.zeros(keys, dtype=np.int32))[slots] >= 0
     return Accesses(
-        txns=txns + 1,
+        txn_count=txns + 1,
         writer=writer,
         key=key,
-        has_position=has_position & lists,
+        has_position=has_position & is_list_append,
         reader_offset=_offsets(found, len(slots)),
         reader=reader.astype(np.int32),
         write_offset=_offsets(writer, txns + 1),
@@ -131,7 +131,7 @@ def are_writes_ordered(accesses: Accesses) -> bool:
     on.
     """
     keys = int(accesses.key.max(initial=0)) + 1
-    initial = accesses.writer == accesses.txns - 1
+    initial = accesses.writer == accesses.txn_count - 1
     written = accesses.writer.astype(np.int64) * keys + accesses.key
     source = np.repeat(np.arange(len(written)), np.diff(accesses.reader_offset))
     wanted = accesses.reader.astype(np.int64) * keys + accesses.key[source]
@@ -179,9 +179,9 @@ def polygraph_of(
     kept = ~is_of_kinds(graph.kind, ignored_edges)
     # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.
     continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
-    continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txns)]] = True
+    continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txn_count)]] = True
     kept &= (graph.kind != AUXILIARY) | continued[graph.key]
-    nodes, events = graph.nodes + 1, graph.txns + 1
+    nodes, events = graph.node_count + 1, graph.txn_count + 1
     node = np.arange(events, dtype=np.int32)
     txns, initial = node[:-1], node[-1]
     # The initial state's node goes right after the transactions, so auxiliary nodes move up by one.
@@ -192,16 +192,16 @@ def polygraph_of(
     priority[np.argsort(ended, kind="stable")] = txns + 1
     polygraph = Polygraph(
         accesses=accesses,
-        nodes=nodes,
-        events=events,
+        node_count=nodes,
+        event_count=events,
         begin=node,
         commit=node,
-        src=np.append(src, np.full(graph.txns, initial, dtype=np.int32)),
+        src=np.append(src, np.full(graph.txn_count, initial, dtype=np.int32)),
         dst=np.append(dst, txns),
         priority=priority,
         process=columns.process,
     )
-    kind = np.append(graph.kind[kept], np.full(graph.txns, WR, dtype=np.uint8))
+    kind = np.append(graph.kind[kept], np.full(graph.txn_count, WR, dtype=np.uint8))
     return _split_start_commit(polygraph, kind) if is_snapshot else polygraph
 
 
@@ -219,8 +219,8 @@ def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
     source[is_aux], target[is_aux] = 2 * polygraph.src[is_aux], 2 * polygraph.dst[is_aux]
     return replace(
         polygraph,
-        nodes=2 * polygraph.nodes,
-        events=2 * polygraph.events,
+        node_count=2 * polygraph.node_count,
+        event_count=2 * polygraph.event_count,
         begin=2 * polygraph.begin,
         commit=2 * polygraph.commit + 1,
         src=np.concatenate([source, source[is_aux] + 1, 2 * polygraph.begin]).astype(np.int32),

@@ -46,10 +46,10 @@ class TransactionRefuter:
     def __init__(self, inferred: Inferred, spec: OrderSpec) -> None:
         columns = inferred.columns
         self._order_kind = spec.kind
-        self._accesses = accesses = accesses_of(inferred, lists=False)
+        self._accesses = accesses = accesses_of(inferred, is_list_append=False)
         self._is_ok = np.append(columns.outcome == OK, True)
         # _read[u, v] is 1 if v read from u; _visible[u, v] is 1 if v must see the writes of u.
-        self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
+        self._read = np.zeros((accesses.txn_count, accesses.txn_count), dtype=np.uint8)
         source = np.repeat(accesses.writer, np.diff(accesses.reader_offset))
         self._read[source, accesses.reader] = 1
         self._visible = self._read.copy()
@@ -68,7 +68,7 @@ class TransactionRefuter:
         Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
         beginning with the whole history, as the cost grows with the cube of a range's length.
         """
-        txns = self._accesses.txns - 1
+        txns = self._accesses.txn_count - 1
         for width in _WINDOW_SIZES:
             for begin in range(0, max(txns - width // 2, 1), width // 2):
                 part = range(begin, min(begin + width, txns))
@@ -87,7 +87,7 @@ class TransactionRefuter:
         order of writes, and misses violations that show only when both orders of a pair are tried.
         """
         accesses = self._accesses
-        part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)
+        part = np.append(np.array(rows, dtype=np.int64), accesses.txn_count - 1)
         inside = np.ix_(part, part)
         order = visible = self._visible[inside]
         events = 1
@@ -103,9 +103,9 @@ class TransactionRefuter:
             order = visible.copy()
             if self._order_kind == "causal":
                 jit.transitive_closure(visible)
-        position = np.full(accesses.txns, -1, dtype=np.int64)
+        position = np.full(accesses.txn_count, -1, dtype=np.int64)
         position[part] = events * np.arange(len(part))
-        took_effect = np.zeros(accesses.txns, dtype=np.bool_)
+        took_effect = np.zeros(accesses.txn_count, dtype=np.bool_)
         took_effect[part] = self._is_ok[part] | self._read[inside].any(axis=1)
         entries = np.flatnonzero(took_effect[accesses.writer])
         while jit.transitive_closure(order):

@@ -20,15 +20,15 @@ Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PR
 
 def shrink_txns(
     window: range,
-    txns: int,
+    txn_count: int,
     fails: Callable[[tuple[int, ...]], bool],
     deadline: Deadline = no_deadline,
 ) -> tuple[int, ...]:
     """Return a small set of transactions for which ``fails`` is true.
 
-    Transactions are numbered from 0 to ``txns - 1``. First shrink the set ``window``. If more than
-    ``_READABLE_TXNS_MAX`` transactions remain, try again from a range twice as wide. Those tries
-    use several shuffled orders, because the order affects how far a set shrinks.
+    Transactions are numbered from 0 to ``txn_count - 1``. First shrink the set ``window``. If more
+    than ``_READABLE_TXNS_MAX`` transactions remain, try again from a range twice as wide. Those
+    tries use several shuffled orders, because the order affects how far a set shrinks.
     """
     rows = min(
         (minimal_subset(candidates, fails, deadline) for candidates in (window, window[::-1])),
@@ -37,7 +37,7 @@ def shrink_txns(
     if len(rows) <= _READABLE_TXNS_MAX:
         return rows
     margin = len(window) // 2
-    wide = range(max(0, window[0] - margin), min(txns, window[-1] + 1 + margin))
+    wide = range(max(0, window[0] - margin), min(txn_count, window[-1] + 1 + margin))
     orders = (
         sorted(wide, key=lambda row: (row * factor % _PRIME, row)) for factor in _SHUFFLE_FACTORS
     )

@@ -55,7 +55,7 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """
     polygraph = _preprocess(polygraph)
     may_deduce = bytes_to_deduce(polygraph) <= budget.bytes_max
-    conflicts_max = _CONFLICTS_PER_TXN * polygraph.accesses.txns if may_deduce else inf
+    conflicts_max = _CONFLICTS_PER_TXN * polygraph.accesses.txn_count if may_deduce else inf
     if (solution := _search(polygraph, budget, conflicts_max)) is not Solution.UNKNOWN:
         return solution
     deduced = deduce(polygraph, budget.deadline)
@@ -70,7 +70,7 @@ def is_valid_order(polygraph: Polygraph, position: Int64s) -> bool:
     writes = writes[np.lexsort((commits[accesses.writer[writes]], accesses.key[writes]))]
     same = np.diff(accesses.key[writes]) == 0
     older, replacer = writes[:-1][same], accesses.writer[writes[1:][same]]
-    replaced_at = np.full(len(accesses.key), polygraph.nodes)
+    replaced_at = np.full(len(accesses.key), polygraph.node_count)
     replaced_at[older] = commits[replacer]
     return bool(
         (position[polygraph.src] < position[polygraph.dst]).all()
@@ -83,18 +83,18 @@ def is_valid_order(polygraph: Polygraph, position: Int64s) -> bool:
 
 def _preprocess(polygraph: Polygraph) -> Polygraph:
     """Drop the auxiliary nodes that lie on no path, and put each write before its readers."""
-    accesses, nodes = polygraph.accesses, polygraph.nodes
+    accesses, nodes = polygraph.accesses, polygraph.node_count
     read = np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
     unplaced = ~accesses.has_position[read]
     src = np.append(polygraph.src, polygraph.commit[accesses.writer[read[unplaced]]])
     dst = np.append(polygraph.dst, polygraph.begin[accesses.reader[unplaced]])
     kept = (np.bincount(src, minlength=nodes) > 0) & (np.bincount(dst, minlength=nodes) > 0)
-    kept[: polygraph.events] = True
+    kept[: polygraph.event_count] = True
     number = np.cumsum(kept, dtype=np.int32) - 1
     edges = kept[src] & kept[dst]
     return replace(
         polygraph,
-        nodes=int(np.count_nonzero(kept)),
+        node_count=int(np.count_nonzero(kept)),
         src=number[src[edges]],
         dst=number[dst[edges]],
         priority=polygraph.priority[kept],
@@ -103,7 +103,7 @@ def _preprocess(polygraph: Polygraph) -> Polygraph:
 
 def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Solution:
     """Search for an order; the answer is ``UNKNOWN`` after ``conflicts_max`` conflicts."""
-    nodes = polygraph.nodes
+    nodes = polygraph.node_count
     jit = jit_functions(16 * (nodes + len(polygraph.src)))
     topo_order = topological_order(nodes, adjacency(nodes, polygraph.src, jit), polygraph.dst, jit)
     if topo_order is None:

@@ -11,7 +11,9 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
-def subhistory(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
+def subhistory(
+    columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, is_list_append: bool
+) -> TxnColumns:
     """Return the history reduced to the transactions listed in ``rows``, as if no others had run.
 
     Elements appended by dropped transactions are removed from the lists that were read, and
@@ -22,7 +24,7 @@ def subhistory(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: 
         columns: The whole history.
         writes: The writes of that history.
         rows: The transactions, ascending.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
     """
     kept = np.zeros(len(columns.index), dtype=np.bool_)
     kept[rows] = True
@@ -31,7 +33,7 @@ def subhistory(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: 
     micro_of_seen = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))
     shown = known[columns.seen]
     micro = kept[writes.txn_of]
-    if not lists:
+    if not is_list_append:
         micro[micro_of_seen[~shown]] = False
     # A read without an answer must not look like one that saw the state before all writes.
     micro &= (columns.f != READ) | (columns.outcome[writes.txn_of] == OK)

@@ -54,7 +54,7 @@ def check_visibility(
     causal: bool,
     sessions: bool,
     converges: bool,
-    lists: bool,
+    is_list_append: bool,
 ) -> Solution:
     """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
@@ -72,25 +72,25 @@ def check_visibility(
         causal: True if "knows of" is transitive.
         sessions: True if a transaction knows of the earlier ones of its process.
         converges: True if all processes must agree on one order of the writes.
-        lists: True if reads return lists.
+        is_list_append: True if reads return lists.
 
     Cost: O(n log n), times the number of clients if ``causal``. If vector clocks cannot decide, the
     check computes one bit for each pair of transactions.
     """
     accesses = polygraph.accesses
     read = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
-    jit = jit_functions(16 * (accesses.txns + len(accesses.reader)))
+    jit = jit_functions(16 * (accesses.txn_count + len(accesses.reader)))
     if not causal:
         processes = inferred.columns.process if sessions else None
         return _check_acyclic(polygraph, [read_atomic_overwrites(accesses, processes, jit)], jit)
-    if lists:  # A read after the reader's own append also shows whose appends came before.
+    if is_list_append:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred, jit)
     process = (graph.kind == PROCESS) & sessions
     followers = graph.dst[process]
     # A session that branches at a time-out does not fit into one chain.
     branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
-    if not branches and chains.count and chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txns:
+    if not branches and chains.count and chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txn_count:
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
         later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
@@ -100,7 +100,7 @@ def check_visibility(
         if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
     src, dst = _concatenate([read, (graph.src[process], followers)])
-    jit = jit_functions(len(src) * (8 + accesses.txns // 64))
+    jit = jit_functions(len(src) * (8 + accesses.txn_count // 64))
     bits = ReachabilityMatrix(accesses, src, dst, jit)
     return _check_causal_order(bits, polygraph, [], budget, jit, converges=converges)
 
@@ -132,7 +132,7 @@ def _check_causal_order(
         return _check_acyclic(polygraph, [*assumed, *found], jit)
     one, other = _concatenate(found)
     # The last transaction stands for the initial state, so no write can come before it.
-    if (other == polygraph.accesses.txns - 1).any():
+    if (other == polygraph.accesses.txn_count - 1).any():
         return Solution.NO_ORDER
     for first, table in causal_order.blocks():
         if causal_order.any_precedes(other, one, first, table):
@@ -145,8 +145,8 @@ def _check_causal_order(
 def _check_acyclic(polygraph: Polygraph, pairs: list[Pairs], jit: Any) -> Solution:
     """Return ``NO_ORDER`` if ``polygraph`` plus the edges ``pairs`` has a cycle, else ``ORDER``."""
     src, dst = _concatenate([(polygraph.src, polygraph.dst), *pairs])
-    out = adjacency(polygraph.nodes, src, jit)
-    fits = topological_order(polygraph.nodes, out, dst, jit) is not None
+    out = adjacency(polygraph.node_count, src, jit)
+    fits = topological_order(polygraph.node_count, out, dst, jit) is not None
     return Solution.ORDER if fits else Solution.NO_ORDER
 
 

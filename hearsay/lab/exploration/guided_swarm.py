@@ -143,7 +143,7 @@ def bias_toward_triggers(
         draft = _with_clock_drift(rng, draft)
     if Need.DELAY in needs:
         draft = _with_slow_network(rng, draft)
-    if Need.STRAGGLING in needs:
+    if Need.DELAY_PAST_ELECTION in needs:
         draft = _with_stragglers(rng, draft)
     if Need.FLAPPING in needs:
         draft = _with_rapid_faults(rng, draft)

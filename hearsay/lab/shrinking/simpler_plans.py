@@ -198,14 +198,14 @@ def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
 # --- nodes and clients ---------------------------------------------------------------------
 
 
-def with_nodes(plan: Plan, nodes: int) -> Plan:
+def with_nodes(plan: Plan, node_count: int) -> Plan:
     """Return the plan with fewer nodes.  Faults aimed at a node that is gone hit another one."""
 
     def renamed(target: Target) -> Target:
         if not isinstance(target, Named):
             return target
         nodes_left = dict.fromkeys(
-            names.NodeId(f"n{int(name[1:]) % nodes}") for name in target.nodes
+            names.NodeId(f"n{int(name[1:]) % node_count}") for name in target.nodes
         )
         return Named(tuple(nodes_left))
 
@@ -213,8 +213,8 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
         step = replace(step, fault=retarget(step.fault, renamed))
         return step if step.when is None else replace(step, when=replace(step.when, nodes=()))
 
-    options = replace(plan.options, nodes=nodes)
-    fewer = dataclasses.replace(_with_simulation(plan, nodes=nodes), options=options)
+    options = replace(plan.options, nodes=node_count)
+    fewer = dataclasses.replace(_with_simulation(plan, nodes=node_count), options=options)
     return with_faults(fewer, map(moved, faults_of(plan)))
 
 

@@ -69,25 +69,27 @@ def rank_interpretations(
     with_answer = [w for w in writes if w.answer is not None and w.number not in filled]
     found: list[tuple[int, Interpretation]] = []
 
-    def add(known: dict[int, Data], fits: Callable[[Data, Data], bool], *, versions: bool) -> None:
+    def add(
+        known: dict[int, Data], fits: Callable[[Data, Data], bool], *, has_versions: bool
+    ) -> None:
         stored = filled | known
         unexplained = _infer_indeterminate_writes(stored, writes, reads, swapped, fits)
-        found.append((unexplained, Interpretation(stored, versions)))
+        found.append((unexplained, Interpretation(stored, has_versions)))
 
     has_gaps = any(w.number in filled and w.value is not None for w in writes)
-    add({}, fills_in if filled else lambda _read, _sent: False, versions=has_gaps)
+    add({}, fills_in if filled else lambda _read, _sent: False, has_versions=has_gaps)
     answers = {w.number: w.answer for w in with_answer}
     positions = dict.fromkeys(position for read in reads for position in _parts(read.value))
     if with_answer and positions and all(_contains(w.answer, w.value) for w in with_answer):
-        add(answers, _contains, versions=True)
+        add(answers, _contains, has_versions=True)
     elif not {_lookup_key(w.key, w.answer) for w in with_answer}.isdisjoint(
         _lookup_key(*r[1:]) for r in reads
     ):
-        add(answers, lambda _read, _sent: True, versions=False)
+        add(answers, lambda _read, _sent: True, has_versions=False)
     elif with_answer:
         for position in positions:
             if joined := dict(_match_writes_to_reads(with_answer, reads, position)):
-                add(joined, _contains, versions=True)
+                add(joined, _contains, has_versions=True)
     return [each for _, each in sorted(found, key=lambda pair: pair[0])]
 
 

@@ -45,15 +45,15 @@ _LINKS: Final = ("link", "linkat")
 _TRAPS: Final = (
     *traps_of((*SYNCS, *WRITES, *RENAMES, *_LINKS, "truncate", "ftruncate", "fallocate")),
     *traps_of(("openat2", "creat", "io_submit", "io_uring_setup")),
-    Trap("open").when(1, _WRITE_FLAGS),
-    Trap("openat").when(2, _WRITE_FLAGS),
+    Trap("open").if_argument_has(1, _WRITE_FLAGS),
+    Trap("openat").if_argument_has(2, _WRITE_FLAGS),
 )
 _CACHE_BYPASS_TRAPS: Final = (
-    Trap("mmap").when(2, mmap.PROT_WRITE).when(3, mmap.MAP_SHARED),
-    Trap("open").when(1, os.O_DIRECT),
-    Trap("openat").when(2, os.O_DIRECT),
-    Trap("fcntl").when(1, fcntl.F_SETFL).when(2, os.O_DIRECT),
-    Trap("fadvise64").when(3, os.POSIX_FADV_DONTNEED),
+    Trap("mmap").if_argument_has(2, mmap.PROT_WRITE).if_argument_has(3, mmap.MAP_SHARED),
+    Trap("open").if_argument_has(1, os.O_DIRECT),
+    Trap("openat").if_argument_has(2, os.O_DIRECT),
+    Trap("fcntl").if_argument_has(1, fcntl.F_SETFL).if_argument_has(2, os.O_DIRECT),
+    Trap("fadvise64").if_argument_has(3, os.POSIX_FADV_DONTNEED),
 )
 """After these calls a node may write pages again unseen, or take what it reads for the disk's."""
 _FALLOC_FL_KEEP_SIZE: Final = 1

@@ -188,7 +188,7 @@ class Router(LinkLayer):
         if not state.may_delay:
             return (flight,)
         action = sample_request_action(state.call_conditions, "", state.rand)
-        if state.cut or action.lost:
+        if state.cut or action.is_lost:
             state.counts.dropped += 1
             self._record_outcome(flight, has_arrived=False)
             return ()

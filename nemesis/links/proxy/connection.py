@@ -316,8 +316,8 @@ class Connection:
         self._on_end: Callable[[Connection], None] | None = on_end
         self.relay = relay
         self._relay_timer: asyncio.TimerHandle | None = None
-        self._client = Endpoint(loop, ready=True)
-        self._server = Endpoint(loop, ready=False)
+        self._client = Endpoint(loop, is_connected=True)
+        self._server = Endpoint(loop, is_connected=False)
         self.damaged = forward.cut or backward.cut
         self.forward = _Pipe(self, forward, self._client, self._server, scratch)
         self.backward = _Pipe(self, backward, self._server, self._client, scratch)

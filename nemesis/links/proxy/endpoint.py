@@ -25,12 +25,12 @@ _LINGER_ZERO: Final = struct.pack("ii", 1, 0)
 class Endpoint:
     """A non-blocking socket with its event-loop callbacks; after ``close`` none can be set.
 
-    ``ready`` means that the socket is connected, so that it may be read and written.
+    ``is_connected`` means that the socket is connected, so that it may be read and written.
     """
 
     __slots__ = ("_descriptor", "_loop", "_reading", "_socket", "_writing", "closed", "ready")
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, *, ready: bool) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, *, is_connected: bool) -> None:
         """Create an endpoint that is closed until ``attach`` gives it a socket."""
         self._loop = loop
         self._socket: socket.socket | None = None
@@ -38,7 +38,7 @@ class Endpoint:
         self._reading = False
         self._writing = False
         self.closed = True
-        self.ready = ready
+        self.ready = is_connected
 
     def attach(self, sock: socket.socket) -> None:
         """Take over ``sock``."""

@@ -244,7 +244,7 @@ class GrpcRelay:
         action = sample_request_action(self._forward.call_conditions, method, self._forward.rand)
         if action.status:
             counts.requests_failed += 1
-        elif action.lost:
+        elif action.is_lost:
             counts.requests_dropped += 1
         counts.requests_repeated += action.copies > 1
         counts.requests_delayed += action.delay_ns > 0
@@ -269,7 +269,7 @@ class GrpcRelay:
         call.reply_lost = RpcFaultKind.DROP_REPLY in action.kinds
         if action.status:
             self._fail(call, action.status)
-        elif not action.lost:
+        elif not action.is_lost:
             for client_stream in (stream, *(0 for _ in range(action.copies - 1))):
                 if action.delay_ns or RpcFaultKind.REORDER in action.kinds:
                     self._send_later(action, client_stream, call)
@@ -313,7 +313,7 @@ class GrpcRelay:
                     (b"grpc-status", b"%d" % status),
                     (b"grpc-message", ERROR_DETAILS.encode()),
                 ),
-                end=True,
+                ends_stream=True,
             )
         )
 
@@ -330,8 +330,8 @@ class GrpcRelay:
             queue.put(Data(frame.data, end, None if index else call.window))
         self._end_request(frame.stream_id, call, end)
 
-    def _end_request(self, stream: int, call: _Call, end: bool) -> None:
-        if not end:
+    def _end_request(self, stream: int, call: _Call, ends_stream: bool) -> None:
+        if not ends_stream:
             return
         call.request_ended = True
         if call.reply_ended:
@@ -378,7 +378,7 @@ class GrpcRelay:
             self._forward.counts.replies_dropped += 1
             return
         action = self._reply_action()
-        call.reply_lost = action.lost
+        call.reply_lost = action.is_lost
         if action.delay_ns:
             call.reply.held = True
             self._hold(action, call.reply.release, to_server=False)
@@ -386,7 +386,7 @@ class GrpcRelay:
     def _reply_action(self) -> FaultAction:
         counts = self._backward.counts
         action = sample_reply_action(self._backward.call_conditions, self._backward.rand)
-        counts.replies_dropped += action.lost
+        counts.replies_dropped += action.is_lost
         counts.replies_delayed += bool(action.delay_ns)
         return action
 
@@ -403,9 +403,9 @@ class GrpcRelay:
             call.reply.put(Data(frame.data, end, window))
         self._end_reply(frame.stream_id, end)
 
-    def _end_reply(self, stream: int, end: bool) -> None:
+    def _end_reply(self, stream: int, ends_stream: bool) -> None:
         client_stream, call = self._server_streams.get(stream, (0, None))
-        if not end or call is None:
+        if not ends_stream or call is None:
             return
         self._forget(stream)
         if client_stream and not call.reply_lost:

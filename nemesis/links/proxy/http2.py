@@ -63,22 +63,22 @@ metadata to base64.
 
 @dataclass(frozen=True, slots=True)
 class Headers:
-    """A block of headers; ``end`` says whether it ends the stream."""
+    """A block of headers; ``ends_stream`` says whether it ends the stream."""
 
     headers: Sequence[Header]
-    end: bool
+    ends_stream: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Data:
-    """A piece of a stream's data; ``end`` says whether it ends the stream.
+    """A piece of a stream's data; ``ends_stream`` says whether it ends the stream.
 
     ``credit`` is the flow-control window of the peer that sent the data. Once n bytes of the data
     are forwarded, that peer may send n more.
     """
 
     data: bytes
-    end: bool
+    ends_stream: bool
     credit: ReceiveWindow | None = None
 
 
@@ -177,9 +177,9 @@ class SendQueue:
         while self._items and self.stream and not self.held:
             item = self._items[0]
             match item:
-                case Headers(headers=headers, end=end):
-                    hop.send_headers(self.stream, headers, end=end)
-                case Data(data=data, end=end, credit=credit):
+                case Headers(headers=headers, ends_stream=end):
+                    hop.send_headers(self.stream, headers, ends_stream=end)
+                case Data(data=data, ends_stream=end, credit=credit):
                     available_bytes = min(self._window, hop.window, FRAME_MAX_BYTES)
                     if data and available_bytes <= 0:
                         return
@@ -200,7 +200,7 @@ class SendQueue:
                 case _:
                     assert_never(item)
             self._items.popleft()
-            if isinstance(item, Reset) or item.end:
+            if isinstance(item, Reset) or item.ends_stream:
                 self.close()
 
 
@@ -325,10 +325,10 @@ class Hop:
         """Let the peer send ``size_bytes`` more on a stream; stream 0 means the connection."""
         self.send_frame(WindowUpdateFrame(stream, size_bytes))
 
-    def send_headers(self, stream: int, headers: Sequence[Header], *, end: bool) -> None:
+    def send_headers(self, stream: int, headers: Sequence[Header], *, ends_stream: bool) -> None:
         block = encode(headers)
         first, rest = block[:FRAME_MAX_BYTES], block[FRAME_MAX_BYTES:]
-        frame: Frame = HeadersFrame(stream, first, flags=_end_stream_flags(end))
+        frame: Frame = HeadersFrame(stream, first, flags=_end_stream_flags(ends_stream))
         while rest:
             self.send_frame(frame)
             frame = ContinuationFrame(stream, rest[:FRAME_MAX_BYTES])
@@ -350,5 +350,5 @@ def encode(headers: Sequence[Header]) -> bytes:
     return Encoder().encode(never_indexed, huffman=False)
 
 
-def _end_stream_flags(end: bool) -> tuple[str, ...]:
-    return ("END_STREAM",) if end else ()
+def _end_stream_flags(ends_stream: bool) -> tuple[str, ...]:
+    return ("END_STREAM",) if ends_stream else ()

@@ -45,14 +45,14 @@ class LineRelay:
         """Drop, delay, repeat or just send ``message``, at random as the link's conditions say."""
         state = self._states[message.to_server]
         action = sample_request_action(state.call_conditions, "", state.rand)
-        state.counts.requests_dropped += action.lost
+        state.counts.requests_dropped += action.is_lost
         state.counts.requests_repeated += action.copies > 1
         state.counts.requests_delayed += action.delay_ns > 0
         if action.delay_ns:
             self._delayed += [
                 message._replace(due_s=message.due_s + action.delay_ns / 1e9)
             ] * action.copies
-        elif not action.lost:
+        elif not action.is_lost:
             self._send(message, action.copies)
 
     def _send(self, message: _DelayedLine, copies: int = 1) -> None:

@@ -94,7 +94,7 @@ def _parse_address(text: str) -> _Address:
 def _unix_socket_pairs() -> Iterator[tuple[int, int]]:
     """Yield the inodes of the two ends of each connection between Unix sockets."""
     request = struct.pack("=BBxxIII8x", socket.AF_UNIX, 0, 0xFFFFFFFF, 0, _UDIAG_SHOW_PEER)
-    for answer in query_sock_diag(request, dump=True):
+    for answer in query_sock_diag(request, is_dump=True):
         if len(answer) >= _UNIX_DIAG_MSG.size:
             own, _, attribute, other = _UNIX_DIAG_MSG.unpack_from(answer)
             if attribute == _UNIX_DIAG_PEER:

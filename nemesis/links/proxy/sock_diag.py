@@ -22,12 +22,12 @@ _NLMSGHDR: Final = struct.Struct("=IHHII")
 """Length, type, flags, sequence, port: the beginning of every netlink message."""
 
 
-def query_sock_diag(request: bytes, *, dump: bool = False) -> Iterator[bytes]:
+def query_sock_diag(request: bytes, *, is_dump: bool = False) -> Iterator[bytes]:
     """Send a request of sock_diag(7); yield the description of each socket that it asks about.
 
     Yield nothing if there is no such socket, or if the kernel does not answer such queries.
     """
-    flags = _NLM_F_REQUEST | (_NLM_F_DUMP if dump else 0)
+    flags = _NLM_F_REQUEST | (_NLM_F_DUMP if is_dump else 0)
     header = _NLMSGHDR.pack(_NLMSGHDR.size + len(request), _SOCK_DIAG_BY_FAMILY, flags, 0, 0)
     with (
         suppress(OSError),
@@ -41,6 +41,6 @@ def query_sock_diag(request: bytes, *, dump: bool = False) -> Iterator[bytes]:
             if kind != _SOCK_DIAG_BY_FAMILY:  # An error, or the end of the list.
                 return
             yield answers[_NLMSGHDR.size : length]
-            if not dump:
+            if not is_dump:
                 return
             answers = answers[length:]

@@ -271,7 +271,7 @@ class Wire:
             if state.call_conditions
             else DELIVER
         )
-        if action.lost or self.held_bytes >= (
+        if action.is_lost or self.held_bytes >= (
             state.buffer_max_bytes if state.bytes_per_s else HELD_MAX_BYTES
         ):
             state.counts.packets_dropped += 1

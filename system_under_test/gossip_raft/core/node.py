@@ -178,13 +178,13 @@ class Node:
         """Return whether this node lost its disk and may not yet vote or count in quorums."""
         return self._state.recovering
 
-    def set_disk_full(self, full: bool) -> None:
+    def set_disk_full(self, is_full: bool) -> None:
         """Tell the node whether its disk is full.
 
         While it is, the node refuses writes and pulls no entries. It still persists essential
         state, such as votes.
         """
-        self._state.disk_is_full = full
+        self._state.disk_is_full = is_full
 
     # --- input -----------------------------------------------------------------
 

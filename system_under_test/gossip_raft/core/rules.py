@@ -68,9 +68,9 @@ class Rules(ClientRules):
         del message, is_leader
         return True
 
-    def quorum_size(self, members: int) -> int:
+    def quorum_size(self, voter_count: int) -> int:
         """Return the size of a majority; any two majorities share a node (Raft 5.2)."""
-        return members // 2 + 1
+        return voter_count // 2 + 1
 
     def log_is_up_to_date(self, candidate_last: Position, own_last: Position) -> bool:
         """Return whether a candidate's log is at least as up to date as ours (Raft 5.4.1)."""
@@ -157,8 +157,8 @@ class Rules(ClientRules):
         """
         return request >= first
 
-    def wins_election(self, votes: int, members: int) -> bool:
-        return votes >= self.quorum_size(members)
+    def wins_election(self, votes: int, voter_count: int) -> bool:
+        return votes >= self.quorum_size(voter_count)
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
         """Sample a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
@@ -177,12 +177,12 @@ class Rules(ClientRules):
         del term
         return True
 
-    def needs_pre_vote(self, *, transfer: bool) -> bool:
+    def needs_pre_vote(self, *, is_transfer: bool) -> bool:
         """Return whether to hold a pre-vote first.
 
         We always do, unless the leader itself asked us to campaign (Ongaro 2014, 9.6 and 3.10).
         """
-        return not transfer
+        return not is_transfer
 
     def persists_before_send(self, bodies: Iterable[Body]) -> bool:
         """Return whether our term, vote and log must be on disk before these messages leave.
@@ -196,22 +196,22 @@ class Rules(ClientRules):
         """Return whether a vote request resets our election timer: only if granted (Raft 5.2)."""
         return granted
 
-    def has_active_quorum(self, contacts: int, members: int) -> bool:
+    def has_active_quorum(self, contacts: int, voter_count: int) -> bool:
         """Return whether the leader has contact with a majority (check quorum: Ongaro 2014, 6.2).
 
         ``contacts`` counts the nodes in contact within an election timeout, the leader included
         (PROTOCOL D6).
         """
-        return contacts >= self.quorum_size(members)
+        return contacts >= self.quorum_size(voter_count)
 
-    def confirms_leadership(self, confirmations: int, members: int) -> bool:
+    def confirms_leadership(self, confirmations: int, voter_count: int) -> bool:
         """Return whether a majority confirms the leader, so that it may answer a read.
 
         ``confirmations`` counts the leader, and the voters in its term that answered a heartbeat
         sent after the read arrived. For a lease read, any recent heartbeat will do (Ongaro 2014,
         6.4).
         """
-        return confirmations >= self.quorum_size(members)
+        return confirmations >= self.quorum_size(voter_count)
 
     def claims_leadership(self, record: GossipRecord, term: Term) -> bool:
         """Return whether a gossip record shows that its author leads ``term`` (PROTOCOL D8.3)."""
@@ -430,13 +430,13 @@ class Rules(ClientRules):
         )
 
     def commit_point_from_positions(
-        self, positions: Sequence[Position], members: int
+        self, positions: Sequence[Position], voter_count: int
     ) -> Position | None:
         """Return the highest position that a majority reached, or ``None`` (PROTOCOL rule 7).
 
         ``positions`` says where the log ends on disk, for each voter that counts towards a commit.
         """
-        quorum = self.quorum_size(members)
+        quorum = self.quorum_size(voter_count)
         if len(positions) < quorum:
             return None
         return sorted(positions, reverse=True)[quorum - 1]

@@ -26,9 +26,9 @@ class CommitsAlone(Rules):
     """
 
     def commit_point_from_positions(
-        self, positions: Sequence[Position], members: int
+        self, positions: Sequence[Position], voter_count: int
     ) -> Position | None:
-        del members
+        del voter_count
         return max(positions, default=None)
 
 
@@ -129,9 +129,9 @@ class CommitsWholeBatches(Rules):
     """
 
     def commit_point_from_positions(
-        self, positions: Sequence[Position], members: int
+        self, positions: Sequence[Position], voter_count: int
     ) -> Position | None:
-        commit_point = super().commit_point_from_positions(positions, members)
+        commit_point = super().commit_point_from_positions(positions, voter_count)
         if commit_point is None:
             return None
         return max(position for position in positions if position.term == commit_point.term)
@@ -151,9 +151,9 @@ class CountsByIndex(Rules):
         return record.term == term and not self.is_out_of_quorums(record)
 
     def commit_point_from_positions(
-        self, positions: Sequence[Position], members: int
+        self, positions: Sequence[Position], voter_count: int
     ) -> Position | None:
-        quorum = self.quorum_size(members)
+        quorum = self.quorum_size(voter_count)
         if len(positions) < quorum:
             return None
         return sorted(positions, key=lambda position: position.index, reverse=True)[quorum - 1]
@@ -191,7 +191,7 @@ class AppliesUncommitted(Rules):
 MUTANTS = (
     Mutant(
         name="minority-commit",
-        ids=("S03",),
+        catalogue_ids=("S03",),
         summary="The leader commits and acknowledges without a majority.",
         breaks=("durability", "linearizability", "state-machine safety"),
         needs=(Need.PARTITION,),
@@ -207,12 +207,12 @@ MUTANTS = (
     ),
     Mutant(
         name="counts-any-term",
-        ids=("S06", "M01", "M23"),
+        catalogue_ids=("S06", "M01", "M23"),
         summary="The leader counts a node toward a commit even if that node is in a later term.",
         breaks=("leader completeness",),
         needs=(
             Need.ELECTION,
-            Need.STRAGGLING,
+            Need.DELAY_PAST_ELECTION,
         ),
         revealed_by=(
             "commit rule",
@@ -222,12 +222,12 @@ MUTANTS = (
             "committed entries are never truncated",
             "acknowledged entries are kept",
         ),
-        random=False,
+        found_by_random_runs=False,
         rules=CountsAnyTerm,
     ),
     Mutant(
         name="source-guard",
-        ids=("M02",),
+        catalogue_ids=("M02",),
         summary="A failed fix of counts-any-term: nodes just refuse sync sources in lower terms.",
         breaks=("leader completeness",),
         needs=(Need.PARTITION,),
@@ -240,12 +240,12 @@ MUTANTS = (
             "committed entries are never truncated",
             "acknowledged entries are kept",
         ),
-        random=False,
+        found_by_random_runs=False,
         rules=GuardsSourceInstead,
     ),
     Mutant(
         name="old-term-commit",
-        ids=("S05",),
+        catalogue_ids=("S05",),
         summary="The leader commits an earlier term's entry once a majority has it (Raft 5.4.2).",
         breaks=("leader completeness",),
         needs=(
@@ -259,7 +259,7 @@ MUTANTS = (
     ),
     Mutant(
         name="any-branch-commit",
-        ids=("M03",),
+        catalogue_ids=("M03",),
         summary="A node adopts a commit point although its own entry at that index is different.",
         breaks=("state-machine safety",),
         needs=(Need.PARTITION,),
@@ -273,7 +273,7 @@ MUTANTS = (
     ),
     Mutant(
         name="commits-uncompared",
-        ids=("N11",),
+        catalogue_ids=("N11",),
         summary="A former leader applies the new leader's commit index to its own divergent log.",
         breaks=("state-machine safety",),
         needs=(Need.PARTITION,),
@@ -287,7 +287,7 @@ MUTANTS = (
     ),
     Mutant(
         name="whole-batch-commit",
-        ids=("S18",),
+        catalogue_ids=("S18",),
         summary="The leader commits as if a follower with part of a batch had all of it.",
         breaks=("leader completeness", "durability"),
         needs=(Need.SMALL_BATCHES,),
@@ -302,7 +302,7 @@ MUTANTS = (
     ),
     Mutant(
         name="index-only-count",
-        ids=("M09",),
+        catalogue_ids=("M09",),
         summary="The leader counts followers toward a commit by log index, ignoring entry terms.",
         breaks=("leader completeness", "durability"),
         needs=(
@@ -315,7 +315,7 @@ MUTANTS = (
     ),
     Mutant(
         name="commit-beyond-log",
-        ids=("M04",),
+        catalogue_ids=("M04",),
         summary="A node adopts a commit point that lies beyond its own log.",
         breaks=("commit point within the log",),
         needs=(Need.SMALL_BATCHES,),
@@ -324,7 +324,7 @@ MUTANTS = (
     ),
     Mutant(
         name="applies-uncommitted",
-        ids=("S04", "R23"),
+        catalogue_ids=("S04", "R23"),
         summary="A follower applies entries before they are committed.",
         breaks=("state-machine safety", "linearizability"),
         needs=(

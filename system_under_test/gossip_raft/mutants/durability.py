@@ -337,7 +337,7 @@ class CutsAtDamage(ForgetsTheWipe):
 MUTANTS = (
     Mutant(
         name="forgets-vote",
-        ids=("M11",),
+        catalogue_ids=("M11",),
         summary="A node forgets its term and its vote when it crashes.",
         breaks=("election safety", "durability"),
         needs=(
@@ -353,7 +353,7 @@ MUTANTS = (
     ),
     Mutant(
         name="nothing-on-disk",
-        ids=("S02",),
+        catalogue_ids=("S02",),
         summary="A node keeps its term, vote and log in memory only.",
         breaks=("durability", "leader completeness"),
         needs=(Need.CRASH,),
@@ -369,7 +369,7 @@ MUTANTS = (
     ),
     Mutant(
         name="reports-before-sync",
-        ids=("M12",),
+        catalogue_ids=("M12",),
         summary="A node tells the leader that it has entries before they are on its disk.",
         breaks=("durability", "leader completeness"),
         needs=(Need.CRASH,),
@@ -384,7 +384,7 @@ MUTANTS = (
     ),
     Mutant(
         name="votes-before-sync",
-        ids=("M13",),
+        catalogue_ids=("M13",),
         summary="A node sends its vote before the vote is on its disk.",
         breaks=("one vote a term", "election safety"),
         needs=(
@@ -400,7 +400,7 @@ MUTANTS = (
     ),
     Mutant(
         name="vote-in-two-steps",
-        ids=("N01",),
+        catalogue_ids=("N01",),
         summary="A node saves term and vote separately, so an old vote can count in a new term.",
         breaks=("leader completeness", "durability"),
         needs=(
@@ -419,7 +419,7 @@ MUTANTS = (
     ),
     Mutant(
         name="skips-sync",
-        ids=("R01",),
+        catalogue_ids=("R01",),
         summary="A node acknowledges writes without syncing them to disk.",
         breaks=("durability", "leader completeness"),
         needs=(Need.POWER_LOSS,),
@@ -435,7 +435,7 @@ MUTANTS = (
     ),
     Mutant(
         name="believes-failed-sync",
-        ids=("R02",),
+        catalogue_ids=("R02",),
         summary="A node treats a failed disk sync as a successful one.",
         breaks=("durability", "leader completeness"),
         needs=(
@@ -453,7 +453,7 @@ MUTANTS = (
     ),
     Mutant(
         name="truncation-not-synced",
-        ids=("M14",),
+        catalogue_ids=("M14",),
         summary="A node keeps truncated entries on its disk until it next appends an entry.",
         breaks=("durability",),
         needs=(Need.CRASH, Need.FLAPPING, Need.DELAY),
@@ -462,7 +462,7 @@ MUTANTS = (
     ),
     Mutant(
         name="torn-tail-accepted",
-        ids=("R03",),
+        catalogue_ids=("R03",),
         summary="A node treats a half-written record as a whole one.",
         breaks=("log matching", "durability"),
         needs=(Need.CRASH,),
@@ -471,7 +471,7 @@ MUTANTS = (
     ),
     Mutant(
         name="cuts-at-damage",
-        ids=("R04",),
+        catalogue_ids=("R04",),
         summary="A node drops all entries after a damaged record in the middle of its log.",
         breaks=("durability", "leader completeness"),
         needs=(
@@ -489,7 +489,7 @@ MUTANTS = (
     ),
     Mutant(
         name="deletes-the-unnamed",
-        ids=("N15",),
+        catalogue_ids=("N15",),
         summary="A node whose metadata is damaged deletes its data, but still votes as usual.",
         breaks=("durability", "leader completeness"),
         needs=(Need.BIT_FLIP, Need.CRASH),
@@ -504,7 +504,7 @@ MUTANTS = (
     ),
     Mutant(
         name="snapshot-in-place",
-        ids=("R08",),
+        catalogue_ids=("R08",),
         summary="A node overwrites its snapshot in place, so a crash can leave it half written.",
         breaks=("recovery",),
         needs=(
@@ -516,7 +516,7 @@ MUTANTS = (
     ),
     Mutant(
         name="forgets-the-wipe",
-        ids=("S32",),
+        catalogue_ids=("S32",),
         summary="A node that lost its disk votes and joins quorums as if it had lost nothing.",
         breaks=("leader completeness", "durability"),
         needs=(Need.WIPED_DISK,),

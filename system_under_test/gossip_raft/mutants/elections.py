@@ -192,8 +192,8 @@ class WaitsForAll(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def wins_election(self, votes: int, members: int) -> bool:
-        return votes == members
+    def wins_election(self, votes: int, voter_count: int) -> bool:
+        return votes == voter_count
 
 
 class CrashesWithoutLeader(Rules):
@@ -222,8 +222,8 @@ class QuorumOffByOne(Rules):
     Revealed by: two leaders in a term; commits without a majority.
     """
 
-    def quorum_size(self, members: int) -> int:
-        return max(1, members // 2)
+    def quorum_size(self, voter_count: int) -> int:
+        return max(1, voter_count // 2)
 
 
 class BelievesOldNews(Rules):
@@ -262,8 +262,8 @@ class NoCheckQuorum(Rules):
     Revealed by: a leader without followers that accepts requests and answers none.
     """
 
-    def has_active_quorum(self, contacts: int, members: int) -> bool:
-        del contacts, members
+    def has_active_quorum(self, contacts: int, voter_count: int) -> bool:
+        del contacts, voter_count
         return True
 
 
@@ -277,8 +277,8 @@ class NoPreVote(Rules):
     Revealed by: needless elections.
     """
 
-    def needs_pre_vote(self, *, transfer: bool) -> bool:
-        del transfer
+    def needs_pre_vote(self, *, is_transfer: bool) -> bool:
+        del is_transfer
         return False
 
 
@@ -313,7 +313,7 @@ class SameTimeout(Rules):
 MUTANTS = (
     Mutant(
         name="vote-ignores-log",
-        ids=("S01",),
+        catalogue_ids=("S01",),
         summary="A node votes for candidates whose log is behind its own.",
         breaks=("leader completeness", "durability"),
         needs=(Need.ELECTION, Need.PARTITION),
@@ -326,7 +326,7 @@ MUTANTS = (
     ),
     Mutant(
         name="index-only-vote",
-        ids=("M08",),
+        catalogue_ids=("M08",),
         summary="A node treats the longer of two logs as the newer one, whatever its last term.",
         breaks=("leader completeness", "durability"),
         needs=(
@@ -339,7 +339,7 @@ MUTANTS = (
     ),
     Mutant(
         name="obeys-lower-term",
-        ids=("S07",),
+        catalogue_ids=("S07",),
         summary="A node follows a leader of a lower term, and goes back to that term.",
         breaks=("terms never go back", "election safety"),
         needs=(Need.ELECTION, Need.PARTITION),
@@ -348,7 +348,7 @@ MUTANTS = (
     ),
     Mutant(
         name="votes-twice",
-        ids=("S08",),
+        catalogue_ids=("S08",),
         summary="A node votes for every candidate in a term, even after voting for itself.",
         breaks=("one vote a term", "election safety"),
         needs=(Need.ELECTION,),
@@ -361,19 +361,19 @@ MUTANTS = (
     ),
     Mutant(
         name="stale-votes",
-        ids=("S09", "R14"),
+        catalogue_ids=("S09", "R14"),
         summary="A candidate also counts votes from an earlier election.",
         breaks=("election safety",),
         needs=(
             Need.ELECTION,
-            Need.STRAGGLING,
+            Need.DELAY_PAST_ELECTION,
         ),
         revealed_by=("elected by a majority",),
         rules=CountsStaleVotes,
     ),
     Mutant(
         name="keeps-leading",
-        ids=("S10",),
+        catalogue_ids=("S10",),
         summary="A leader adopts a candidate's higher term, but keeps leading.",
         breaks=("election safety", "log matching"),
         needs=(Need.ELECTION,),
@@ -385,7 +385,7 @@ MUTANTS = (
     ),
     Mutant(
         name="heartbeat-skips-role",
-        ids=("N03",),
+        catalogue_ids=("N03",),
         summary="A leader adopts a heartbeat's higher term and goes on leading.",
         breaks=("election safety", "log matching"),
         needs=(Need.PAUSE,),
@@ -401,21 +401,21 @@ MUTANTS = (
     ),
     Mutant(
         name="answers-without-term",
-        ids=("S11",),
+        catalogue_ids=("S11",),
         summary="A leader takes answers from nodes in a later term as proof that it still leads.",
         breaks=("linearizability",),
         needs=(
             Need.READS,
             Need.ELECTION,
-            Need.STRAGGLING,
+            Need.DELAY_PAST_ELECTION,
         ),
         revealed_by=("linearizability",),
-        random=False,
+        found_by_random_runs=False,
         rules=IgnoresTermsOfAnswers,
     ),
     Mutant(
         name="no-second-election",
-        ids=("S23",),
+        catalogue_ids=("S23",),
         summary="Nodes never start a second election, even if the leader fails.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
@@ -424,7 +424,7 @@ MUTANTS = (
     ),
     Mutant(
         name="waits-for-all",
-        ids=("S24",),
+        catalogue_ids=("S24",),
         summary="A candidate wins only with the votes of all nodes.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
@@ -433,7 +433,7 @@ MUTANTS = (
     ),
     Mutant(
         name="crashes-without-leader",
-        ids=("S27",),
+        catalogue_ids=("S27",),
         summary="A node crashes if a client's request arrives during an election.",
         breaks=("liveness",),
         needs=(Need.ELECTION,),
@@ -445,7 +445,7 @@ MUTANTS = (
     ),
     Mutant(
         name="quorum-off-by-one",
-        ids=("M10", "S33"),
+        catalogue_ids=("M10", "S33"),
         summary="Nodes treat half of the cluster as a majority.",
         breaks=("election safety", "leader completeness"),
         needs=(Need.PARTITION,),
@@ -460,7 +460,7 @@ MUTANTS = (
     ),
     Mutant(
         name="old-news-postpones",
-        ids=("M16",),
+        catalogue_ids=("M16",),
         summary="Nodes postpone the election when they hear old gossip about a dead leader.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
@@ -469,18 +469,18 @@ MUTANTS = (
     ),
     Mutant(
         name="former-leader-postpones",
-        ids=("M22",),
+        catalogue_ids=("M22",),
         summary="Nodes postpone an election when they hear from the leader of an earlier term.",
         breaks=("liveness",),
         needs=(Need.ELECTION, Need.ONE_WAY_PARTITION, Need.CRASH, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
-        random=False,
+        found_by_random_runs=False,
         rules=WaitsForFormerLeader,
     ),
     Mutant(
         name="no-check-quorum",
-        ids=("R15",),
+        catalogue_ids=("R15",),
         summary="A leader keeps leading although it hears from no majority.",
         breaks=("liveness",),
         needs=(Need.PARTITION, Need.FAULT_FREE_PERIOD),
@@ -489,7 +489,7 @@ MUTANTS = (
     ),
     Mutant(
         name="no-pre-vote",
-        ids=("R16",),
+        catalogue_ids=("R16",),
         summary="A node raises its term for an election that it cannot win.",
         breaks=("liveness",),
         needs=(Need.PARTITION, Need.FAULT_FREE_PERIOD),
@@ -498,18 +498,18 @@ MUTANTS = (
     ),
     Mutant(
         name="any-request-postpones",
-        ids=("R17",),
+        catalogue_ids=("R17",),
         summary="Nodes reset their election timer even when they refuse a vote request.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.PARTITION, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
-        random=False,
+        found_by_random_runs=False,
         rules=AnyRequestPostpones,
     ),
     Mutant(
         name="same-timeout",
-        ids=("R18",),
+        catalogue_ids=("R18",),
         summary="All nodes wait equally long before they campaign.",
         breaks=("liveness",),
         needs=(Need.FAULT_FREE_PERIOD,),

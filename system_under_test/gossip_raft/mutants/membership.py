@@ -85,7 +85,7 @@ class TransfersTooEarly(Rules):
 MUTANTS = (
     Mutant(
         name="changes-before-own-commit",
-        ids=("R12",),
+        catalogue_ids=("R12",),
         summary="A leader changes the membership before it has committed an entry of its term.",
         breaks=("leader completeness", "durability"),
         needs=(Need.MEMBERSHIP, Need.FLAPPING, Need.DELAY),
@@ -100,7 +100,7 @@ MUTANTS = (
     ),
     Mutant(
         name="removed-still-counted",
-        ids=("R13",),
+        catalogue_ids=("R13",),
         summary="Removed nodes still count towards majorities.",
         breaks=("leader completeness", "durability"),
         needs=(
@@ -119,7 +119,7 @@ MUTANTS = (
     ),
     Mutant(
         name="starts-with-old-membership",
-        ids=("N07",),
+        catalogue_ids=("N07",),
         summary="A restarted node uses the membership at its saved commit point, not the newest.",
         breaks=("leader completeness", "durability"),
         needs=(
@@ -139,7 +139,7 @@ MUTANTS = (
     ),
     Mutant(
         name="transfer-to-behind",
-        ids=("R34",),
+        catalogue_ids=("R34",),
         summary="A leader hands over to a node that lacks its last entries.",
         breaks=("availability",),
         needs=(
@@ -151,7 +151,7 @@ MUTANTS = (
     ),
     Mutant(
         name="two-changes-at-once",
-        ids=("R12",),
+        catalogue_ids=("R12",),
         summary="A leader begins a membership change before the previous one is committed.",
         breaks=("one membership change at a time", "election safety"),
         needs=(Need.MEMBERSHIP,),

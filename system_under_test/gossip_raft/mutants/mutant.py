@@ -43,7 +43,7 @@ class Need(Enum):
     OVERLOAD = "overload"
     PARTIAL_PARTITION = "nodes that hear others but not the leader"
     FLAPPING = "nodes that are cut off one right after the other"
-    STRAGGLING = "messages delayed past an election"
+    DELAY_PAST_ELECTION = "messages delayed past an election"
     CHAINS = "nodes that pull from each other"
     FAULT_FREE_PERIOD = "a calm run"
     LOW_LOAD = "few requests"
@@ -62,14 +62,15 @@ class Mutant:
         name: Its name in ``--bug`` and in transcripts.
         summary: The behavior of the wrong node, in one sentence.
         breaks: The names of the properties that the bug violates.
-        ids: Its numbers in the catalogue of known bugs; the package's docstring explains them.
+        catalogue_ids: Its numbers in the catalogue of known bugs; the package's docstring explains
+            them.
         needs: The faults, requests or settings that a run needs to show the bug; empty if any run
             can show it.
         nodes_min: The size of the smallest cluster in which it does harm.
         revealed_by: The names of the checks that fail in its directed schedule. Each is a violated
             invariant (such as "one vote a term"), "linearizability", "claim" (an assertion written
             in the schedule), or "in-node assertion" (a node stopped itself).
-        random: True if random runs find it in a reasonable time.
+        found_by_random_runs: True if random runs find it in a reasonable time.
         rules: Creates the ``Rules``, the object that makes the node's protocol decisions.
         storage: Wraps the storage that the ``Host`` is given.
     """
@@ -77,11 +78,11 @@ class Mutant:
     name: str
     summary: str
     breaks: tuple[str, ...]
-    ids: tuple[str, ...] = ()
+    catalogue_ids: tuple[str, ...] = ()
     needs: tuple[Need, ...] = ()
     nodes_min: int = 3
     revealed_by: tuple[str, ...] = ()
-    random: bool = True
+    found_by_random_runs: bool = True
     rules: Callable[[], Rules] = Rules
     storage: Callable[[Storage], Storage] = _unwrapped_storage
 

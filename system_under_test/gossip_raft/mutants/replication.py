@@ -269,7 +269,7 @@ class PullsInCircles(Rules):
 MUTANTS = (
     Mutant(
         name="field-merge",
-        ids=("M15",),
+        catalogue_ids=("M15",),
         summary="Nodes merge gossip records field by field instead of as a whole.",
         breaks=("leader completeness",),
         needs=(
@@ -285,7 +285,7 @@ MUTANTS = (
     ),
     Mutant(
         name="truncate-on-mismatch",
-        ids=("M06", "R20"),
+        catalogue_ids=("M06", "R20"),
         summary="A node truncates its own log when its sync source is merely behind.",
         breaks=("durability", "leader completeness"),
         needs=(
@@ -299,7 +299,7 @@ MUTANTS = (
     ),
     Mutant(
         name="leader-rolls-back",
-        ids=("M07",),
+        catalogue_ids=("M07",),
         summary="A leader truncates its log when a pull it sent as a follower is answered late.",
         breaks=("leader append-only",),
         needs=(
@@ -313,7 +313,7 @@ MUTANTS = (
     ),
     Mutant(
         name="ignores-incarnation",
-        ids=("M17",),
+        catalogue_ids=("M17",),
         summary="Entries that a node lost with its disk still count towards commits.",
         breaks=("leader completeness", "durability"),
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
@@ -325,7 +325,7 @@ MUTANTS = (
     ),
     Mutant(
         name="unchecked-pull",
-        ids=("S12",),
+        catalogue_ids=("S12",),
         summary="A sync source sends entries without checking that the puller's log matches.",
         breaks=("log matching", "state-machine safety"),
         needs=(
@@ -343,7 +343,7 @@ MUTANTS = (
     ),
     Mutant(
         name="no-rollback",
-        ids=("S13", "R19"),
+        catalogue_ids=("S13", "R19"),
         summary="A node keeps uncommitted entries even if they conflict with the leader's log.",
         breaks=("liveness",),
         needs=(
@@ -355,7 +355,7 @@ MUTANTS = (
     ),
     Mutant(
         name="last-entry-twice",
-        ids=("S14",),
+        catalogue_ids=("S14",),
         summary="A follower appends the last entry of a batch twice.",
         breaks=("log matching", "exactly once"),
         revealed_by=(
@@ -367,7 +367,7 @@ MUTANTS = (
     ),
     Mutant(
         name="first-index-is-none",
-        ids=("S15",),
+        catalogue_ids=("S15",),
         summary="A sync source refuses the pull of a follower that has exactly one entry.",
         breaks=("liveness",),
         needs=(Need.SMALL_BATCHES,),
@@ -376,7 +376,7 @@ MUTANTS = (
     ),
     Mutant(
         name="wraps-empty-anew",
-        ids=("S16",),
+        catalogue_ids=("S16",),
         summary="A follower changes the request ID of pulled entries whose content is empty.",
         breaks=("log matching",),
         needs=(Need.EMPTY_ENTRIES,),
@@ -388,7 +388,7 @@ MUTANTS = (
     ),
     Mutant(
         name="unlimited-batch",
-        ids=("S26",),
+        catalogue_ids=("S26",),
         summary="A sync source sends all missing entries in one answer, however large.",
         breaks=("liveness",),
         needs=(
@@ -400,7 +400,7 @@ MUTANTS = (
     ),
     Mutant(
         name="trusts-old-match",
-        ids=("N02",),
+        catalogue_ids=("N02",),
         summary="A deposed leader answers a waiting pull without rechecking that the logs match.",
         breaks=("log matching", "state-machine safety"),
         needs=(Need.PARTITION, Need.DELAY),
@@ -416,7 +416,7 @@ MUTANTS = (
     ),
     Mutant(
         name="nothing-to-compare",
-        ids=("N10",),
+        catalogue_ids=("N10",),
         summary="A sync source assumes that the logs match if the puller's log is longer.",
         breaks=("state-machine safety",),
         needs=(Need.ELECTION, Need.PARTITION),
@@ -429,7 +429,7 @@ MUTANTS = (
     ),
     Mutant(
         name="waits-for-ever",
-        ids=("N16",),
+        catalogue_ids=("N16",),
         summary="A follower waits for ever if its pull gets no answer.",
         breaks=("liveness",),
         needs=(Need.LOSS,),
@@ -438,7 +438,7 @@ MUTANTS = (
     ),
     Mutant(
         name="source-circle",
-        ids=("M05",),
+        catalogue_ids=("M05",),
         summary="Nodes cut off from the leader pull from each other, not from an up-to-date node.",
         breaks=("liveness",),
         needs=(Need.PARTIAL_PARTITION, Need.FAULT_FREE_PERIOD),

@@ -47,8 +47,8 @@ class ReadsUnconfirmed(Rules):
     Revealed by: stale reads.
     """
 
-    def confirms_leadership(self, confirmations: int, members: int) -> bool:
-        del confirmations, members
+    def confirms_leadership(self, confirmations: int, voter_count: int) -> bool:
+        del confirmations, voter_count
         return True
 
 
@@ -81,7 +81,7 @@ class ForgetsSessions(Rules):
         return False
 
 
-class TakesEverything(Rules):
+class UnboundedQueue(Rules):
     """The leader queues every request, however many are waiting already.
 
     Mechanism: the queue has no limit, neither in number nor in bytes.
@@ -220,7 +220,7 @@ class LeaseAfterSleep(Rules):
 MUTANTS = (
     Mutant(
         name="stale-read",
-        ids=("R24",),
+        catalogue_ids=("R24",),
         summary="Every node answers linearizable reads from its own state, which may be stale.",
         breaks=("linearizability",),
         revealed_by=("linearizability",),
@@ -228,7 +228,7 @@ MUTANTS = (
     ),
     Mutant(
         name="unconfirmed-read",
-        ids=("M18",),
+        catalogue_ids=("M18",),
         summary="The leader answers reads without confirming that it still leads.",
         breaks=("linearizability",),
         needs=(
@@ -240,7 +240,7 @@ MUTANTS = (
     ),
     Mutant(
         name="lease-ignores-drift",
-        ids=("M20",),
+        catalogue_ids=("M20",),
         summary="The leader's lease ignores that clocks may drift apart.",
         breaks=("linearizability",),
         needs=(
@@ -257,7 +257,7 @@ MUTANTS = (
     ),
     Mutant(
         name="no-dedup",
-        ids=("S20",),
+        catalogue_ids=("S20",),
         summary="A leader appends and applies a repeated request again.",
         breaks=("exactly once", "linearizability"),
         needs=(
@@ -272,7 +272,7 @@ MUTANTS = (
     ),
     Mutant(
         name="unbounded-queue",
-        ids=("R33",),
+        catalogue_ids=("R33",),
         summary="A leader accepts every request, however many are waiting.",
         breaks=("memory bound",),
         needs=(
@@ -280,11 +280,11 @@ MUTANTS = (
             Need.PARTITION,
         ),
         revealed_by=("claim",),
-        rules=TakesEverything,
+        rules=UnboundedQueue,
     ),
     Mutant(
         name="says-not-executed",
-        ids=("S21",),
+        catalogue_ids=("S21",),
         summary="A deposed leader tells clients that their pending requests were not executed.",
         breaks=("linearizability",),
         needs=(
@@ -296,7 +296,7 @@ MUTANTS = (
     ),
     Mutant(
         name="says-executed",
-        ids=("R21",),
+        catalogue_ids=("R21",),
         summary="A deposed leader tells clients that their pending requests were executed.",
         breaks=("linearizability", "durability"),
         needs=(Need.PARTITION,),
@@ -308,7 +308,7 @@ MUTANTS = (
     ),
     Mutant(
         name="answers-by-index",
-        ids=("R22",),
+        catalogue_ids=("R22",),
         summary="A node answers a request as soon as any entry is applied at the request's index.",
         breaks=("linearizability",),
         needs=(Need.PARTITION,),
@@ -317,7 +317,7 @@ MUTANTS = (
     ),
     Mutant(
         name="reads-before-own-commit",
-        ids=("M19",),
+        catalogue_ids=("M19",),
         summary="A new leader answers reads before it has committed an entry of its term.",
         breaks=("linearizability",),
         needs=(
@@ -330,7 +330,7 @@ MUTANTS = (
     ),
     Mutant(
         name="reads-what-is-applied",
-        ids=("N18",),
+        catalogue_ids=("N18",),
         summary="A new leader answers a read before it has applied what is committed.",
         breaks=("linearizability",),
         needs=(Need.READS, Need.FLAPPING, Need.DELAY),
@@ -339,7 +339,7 @@ MUTANTS = (
     ),
     Mutant(
         name="read-outlives-leadership",
-        ids=("N12",),
+        catalogue_ids=("N12",),
         summary="A re-elected leader answers a pending read at an earlier term's commit index.",
         breaks=("linearizability",),
         needs=(
@@ -348,12 +348,12 @@ MUTANTS = (
             Need.FLAPPING,
         ),
         revealed_by=("linearizability",),
-        random=False,
+        found_by_random_runs=False,
         rules=ReadsOutliveLeadership,
     ),
     Mutant(
         name="forwards-as-new",
-        ids=("R26",),
+        catalogue_ids=("R26",),
         summary="A follower forwards a request with a new ID, so a retry is not recognized.",
         breaks=("exactly once",),
         needs=(
@@ -366,7 +366,7 @@ MUTANTS = (
     ),
     Mutant(
         name="lease-after-sleep",
-        ids=("R35",),
+        catalogue_ids=("R35",),
         summary="A leader that was paused answers a read although its lease has expired.",
         breaks=("linearizability",),
         needs=(

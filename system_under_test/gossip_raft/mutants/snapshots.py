@@ -157,7 +157,7 @@ class AppliesTwice(Rules):
 MUTANTS = (
     Mutant(
         name="snapshot-index-ahead",
-        ids=("R05",),
+        catalogue_ids=("R05",),
         summary="A node labels a snapshot with an index that is one too high.",
         breaks=("a snapshot equals the replayed log", "durability"),
         needs=(
@@ -172,7 +172,7 @@ MUTANTS = (
     ),
     Mutant(
         name="sessions-not-in-snapshot",
-        ids=("R06", "M21"),
+        catalogue_ids=("R06", "M21"),
         summary="A node leaves the table of client sessions out of its snapshots.",
         breaks=("exactly once",),
         needs=(
@@ -189,7 +189,7 @@ MUTANTS = (
     ),
     Mutant(
         name="older-snapshot-installed",
-        ids=("R09",),
+        catalogue_ids=("R09",),
         summary="A node installs a snapshot that is older than its own state.",
         breaks=("commit points never go back",),
         needs=(
@@ -201,7 +201,7 @@ MUTANTS = (
     ),
     Mutant(
         name="compacts-beyond-commit",
-        ids=("R10",),
+        catalogue_ids=("R10",),
         summary="A node compacts its log beyond the commit point.",
         breaks=("leader completeness", "one committed log"),
         needs=(
@@ -219,7 +219,7 @@ MUTANTS = (
     ),
     Mutant(
         name="membership-not-in-snapshot",
-        ids=("R07",),
+        catalogue_ids=("R07",),
         summary="A node leaves the membership out of its snapshots.",
         breaks=("election safety",),
         needs=(
@@ -239,7 +239,7 @@ MUTANTS = (
     ),
     Mutant(
         name="snapshot-lacks-last-change",
-        ids=("N17",),
+        catalogue_ids=("N17",),
         summary="A snapshot taken right after a membership change stores the old membership.",
         breaks=("election safety",),
         needs=(
@@ -257,7 +257,7 @@ MUTANTS = (
     ),
     Mutant(
         name="keeps-conflicting-log",
-        ids=("N05",),
+        catalogue_ids=("N05",),
         summary="A node installs a snapshot, but keeps a log that conflicts with it.",
         breaks=("liveness",),
         needs=(
@@ -269,7 +269,7 @@ MUTANTS = (
     ),
     Mutant(
         name="keeps-uncommitted-membership",
-        ids=("N08",),
+        catalogue_ids=("N08",),
         summary="A node keeps an uncommitted membership change when a snapshot replaces its log.",
         breaks=("election safety", "leader completeness"),
         needs=(
@@ -290,7 +290,7 @@ MUTANTS = (
     ),
     Mutant(
         name="applies-twice",
-        ids=("R11",),
+        catalogue_ids=("R11",),
         summary="A node applies the last entry of a snapshot again after a restart.",
         breaks=("exactly once", "a snapshot equals the replayed log"),
         needs=(

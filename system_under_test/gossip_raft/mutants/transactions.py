@@ -153,7 +153,7 @@ def _without_newest(value: Value) -> Value:
 MUTANTS = (
     Mutant(
         name="applies-by-clock",
-        ids=("R28",),
+        catalogue_ids=("R28",),
         summary="A node executes the commands of an entry in an order that depends on its clock.",
         breaks=("state-machine safety",),
         needs=(Need.TRANSACTIONS,),
@@ -162,7 +162,7 @@ MUTANTS = (
     ),
     Mutant(
         name="append-lost-in-batch",
-        ids=("R31",),
+        catalogue_ids=("R31",),
         summary="A node executes only the last of several appends to one list in one request.",
         breaks=("linearizability",),
         needs=(Need.TRANSACTIONS,),
@@ -179,7 +179,7 @@ MUTANTS = (
     ),
     Mutant(
         name="skips-while-stopping",
-        ids=("N04",),
+        catalogue_ids=("N04",),
         summary="A node that is shutting down skips a committed entry and executes the next.",
         breaks=("state-machine safety", "a snapshot equals the replayed log"),
         needs=(Need.STOP, Need.COMPACTION),
@@ -188,7 +188,7 @@ MUTANTS = (
     ),
     Mutant(
         name="read-skew",
-        ids=("R29",),
+        catalogue_ids=("R29",),
         summary="The later reads of a transaction see an older state than its first read.",
         breaks=("serializability",),
         needs=(Need.TRANSACTIONS,),
@@ -197,7 +197,7 @@ MUTANTS = (
     ),
     Mutant(
         name="read-committed",
-        ids=("R32",),
+        catalogue_ids=("R32",),
         summary="A read-write transaction misses the latest append to each list that it reads.",
         breaks=("serializability",),
         needs=(Need.TRANSACTIONS,),
@@ -206,7 +206,7 @@ MUTANTS = (
     ),
     Mutant(
         name="partial-transaction",
-        ids=("R30",),
+        catalogue_ids=("R30",),
         summary="A refused transaction leaves behind what it had already written.",
         breaks=("atomicity",),
         needs=(

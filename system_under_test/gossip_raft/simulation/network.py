@@ -276,7 +276,7 @@ class SimulatedNetwork:
             self._scheduler.call_at(
                 now + REORDER_MAX_NS, self._on_reorder_timeout, (route, message)
             )
-        elif not action.lost:
+        elif not action.is_lost:
             if type(message.body) not in CLIENT_REQUESTS:
                 copies = max(copies, action.copies)
             self._transmit(route, message, copies, delay_ns + action.delay_ns)

@@ -206,12 +206,12 @@ class SimulatedDisk:
         """Simulate a kill: the write under way survives whole, in part or not at all."""
         self._crash(self._options.survives)
 
-    def on_power_loss(self, *, torn: bool = False) -> None:
+    def on_power_loss(self, *, is_torn: bool = False) -> None:
         """Simulate a power loss: the write under way is lost.
 
-        The write may leave an incomplete record on disk, and always does if ``torn`` is set.
+        The write may leave an incomplete record on disk, and always does if ``is_torn`` is set.
         """
-        if torn and self._pending_write is not None:
+        if is_torn and self._pending_write is not None:
             self._is_torn = True
             self._pending_write = None
         self._crash(0.0)

@@ -107,10 +107,10 @@ def _in_history(
     match answer:
         case Linearizable():
             return Linearizable(lambda: index[answer.order()])
-        case PatternCounterexample(evidence=evidence, core=core, hint=hint):
+        case PatternCounterexample(evidence=evidence, culprits=core, hint=hint):
             return PatternCounterexample(
                 evidence=tuple(index[list(evidence)].tolist()),
-                core=tuple(index[list(core)].tolist()),
+                culprits=tuple(index[list(core)].tolist()),
                 hint=hint,
             )
         case Undecided():
@@ -126,7 +126,7 @@ def _require_right(
         case Linearizable():
             problem = verify(history.ops, model, answer.order().tolist())
             assert problem is None, f"{problem}\n{print_history(history)}"
-        case PatternCounterexample(evidence=evidence, core=core):
+        case PatternCounterexample(evidence=evidence, culprits=core):
             assert not is_linearizable(history.ops, model), print_history(history)
             assert set(core) <= set(evidence)
             part = [history.ops[at] for at in evidence]

@@ -17,8 +17,8 @@ pytestmark = pytest.mark.deep
 def _graph(txns: int, edges: list[tuple[int, int, int]]) -> Graph:
     src, dst, kind = np.array(edges, dtype=np.int32).T
     return Graph(
-        txns=txns,
-        nodes=txns,
+        txn_count=txns,
+        node_count=txns,
         src=src.copy(),
         dst=dst.copy(),
         kind=kind.astype(np.uint8),
@@ -31,7 +31,7 @@ def _names(graph: Graph) -> dict[str, int]:
     found = find_cycles(
         graph,
         cyclic_edge_mask(graph),
-        np.ones(graph.txns, dtype=np.uint8),
+        np.ones(graph.txn_count, dtype=np.uint8),
         known=(),
         requested=DEFAULT_MODELS,
         deadline=no_deadline,

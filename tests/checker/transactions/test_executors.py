@@ -77,7 +77,9 @@ def test_true_assumptions_about_registers_blame_nobody_wrongly(
     shape = replace(SHAPE, lists=False, read_back=False, keys=3)
     blind, informed = Counter[str](), Counter[str]()
     for seed in SEEDS:
-        columns = to_txn_columns(run(database, random.Random(seed), shape).ops, lists=False)
+        columns = to_txn_columns(
+            run(database, random.Random(seed), shape).ops, is_list_append=False
+        )
         for assumed, out in (
             (KeyAssumptions(), blind),
             (KeyAssumptions(sequential_keys=True), informed),
@@ -93,7 +95,7 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
         0: txn { write x 1; write x 2 }            [0, 9]
         1: read x -> 1                             [0, 4]
         1: read x -> 2                             [5, 9]"""
-    columns = to_txn_columns(parse_history(text).ops, lists=False)
+    columns = to_txn_columns(parse_history(text).ops, is_list_append=False)
     result = analyze(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
     assert {finding.kind for finding in result.findings} == {"G1b"}
 

@@ -30,7 +30,7 @@ def test_compiled_and_plain_jit_functions_check_alike(
     for seed, database in enumerate((Database, ReadCommitted, Stale)):
         shape = Shape(txns=60, processes=6, keys=5, lists=lists, unknown=0.1)
         ops = run(database, random.Random(seed), shape).ops
-        columns = to_txn_columns(ops, lists=lists)
+        columns = to_txn_columns(ops, is_list_append=lists)
         monkeypatch.setattr(jit_dispatch, "COMPILE_STEPS_MIN", 1 << 60)
         jit_dispatch._compiled.cache_clear()
         plain = checking.analyze(columns, workload, ORDER_SPECS, Budget())
@@ -56,6 +56,6 @@ def test_a_small_history_is_checked_without_loading_the_compiler() -> None:
 
 def test_a_part_of_a_history_needs_no_jit_functions_of_its_own() -> None:
     ops = run(Database, random.Random(0), Shape(txns=4, processes=2, keys=2, lists=True)).ops
-    whole = to_txn_columns(ops, lists=True)
-    part = subhistory(whole, infer_from_lists(whole).writes, np.arange(2), lists=True)
+    whole = to_txn_columns(ops, is_list_append=True)
+    part = subhistory(whole, infer_from_lists(whole).writes, np.arange(2), is_list_append=True)
     assert (whole.key.flags.writeable, part.key.flags.writeable) == (False, False)

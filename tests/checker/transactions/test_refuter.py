@@ -23,7 +23,7 @@ from tests.checker.transactions.random_histories import small_history
 
 
 def has_no_order(inferred: Inferred, model: str) -> bool:
-    orders = OrderSolver(inferred, with_client_orders(inferred), Budget(), lists=False)
+    orders = OrderSolver(inferred, with_client_orders(inferred), Budget(), is_list_append=False)
     return orders.answer(model) is Solution.NO_ORDER
 
 
@@ -32,7 +32,7 @@ def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     counts: Counter[tuple[bool, bool]] = Counter()
     for seed in range(2 * histories):
         ops = small_history(random.Random(seed), lists=False, read_back=True).ops
-        inferred = infer_from_registers(to_txn_columns(ops, lists=False))
+        inferred = infer_from_registers(to_txn_columns(ops, is_list_append=False))
         if not inferred.problem_flags.any():  # Skip histories in which a read is wrong by itself.
             is_refuted = TransactionRefuter(inferred, ORDER_SPECS[model]).refutes(range(len(ops)))
             counts[is_refuted, has_no_order(inferred, model)] += 1
@@ -46,7 +46,7 @@ def test_an_anomaly_is_looked_for_among_few_successive_transactions() -> None:
         2: txn { write x 2; write y 2 }       [300, 330]
         3: txn { read x; read y } -> 1 | 2    [300, 330]"""
     for text, found in ((fine + torn, 3), (fine, 0)):
-        columns = to_txn_columns(parse_history(text).ops, lists=False)
+        columns = to_txn_columns(parse_history(text).ops, is_list_append=False)
         refuter = TransactionRefuter(infer_from_registers(columns), ORDER_SPECS["read-atomic"])
         part = refuter.failing_window()
         assert len(part) == (32 if found else 0)

@@ -43,7 +43,7 @@ def polygraph(history: History, *, sessions: bool, is_snapshot: bool) -> Polygra
     return polygraph_of(
         inferred,
         with_client_orders(inferred),
-        accesses_of(inferred, lists=False),
+        accesses_of(inferred, is_list_append=False),
         ignored_edges=(REALTIME,) if sessions else (PROCESS, REALTIME),
         is_snapshot=is_snapshot,
     )
@@ -101,5 +101,5 @@ def test_an_order_is_verified(order: str, holds: bool) -> None:
     # Transaction t starts at node 2 t and commits at 2 t + 1; the initial state comes last.
     history = parse_history("0: write x 1 [0, 9]\n1: write x 2 [1, 9]\n2: read x -> 1 [2, 9]")
     problem = solve._preprocess(polygraph(history, sessions=False, is_snapshot=True))
-    assert problem.nodes == problem.events
+    assert problem.node_count == problem.event_count
     assert solve.is_valid_order(problem, np.argsort(list(map(int, order.split())))) == holds

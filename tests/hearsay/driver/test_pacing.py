@@ -79,7 +79,12 @@ class Cluster(Run):
 
 def dense(*, holds: bool = True) -> list[FaultTime]:
     return [
-        FaultTime(Nanos(second * SECOND), Nanos(500 * MS), waits=holds, holds=holds)
+        FaultTime(
+            Nanos(second * SECOND),
+            Nanos(500 * MS),
+            waits_for_recovery=holds,
+            holds_until_reaction=holds,
+        )
         for second in range(1, 30)
     ]
 
@@ -107,15 +112,15 @@ def test_a_fault_holds_until_the_system_serves_again(
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
 
 
-@pytest.mark.parametrize(("reaction_max_ns", "waits"), [(0, False), (9 * SECOND, True)])
+@pytest.mark.parametrize(("reaction_wait_ns", "waits"), [(0, False), (9 * SECOND, True)])
 def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_fault(
-    reaction_max_ns: int, *, waits: bool
+    reaction_wait_ns: int, *, waits: bool
 ) -> None:
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
         is_refused = isinstance(call, Write) and 2 * SECOND < now < 8 * SECOND
         return [(CALL_NS, Failed("read-only"))] if is_refused else run.answer(process, call, now)
 
-    options = replace(some_options(time_limit=30 * SECOND), reaction_max_ns=reaction_max_ns)
+    options = replace(some_options(time_limit=30 * SECOND), reaction_wait_ns=reaction_wait_ns)
     calls = Repeat(Calls((Read("k"), Write("k", 1))))
     run = Cluster(Driver(options, calls, final_reads, dense()), client)
     run.at(0, lambda: run.lead("n0"))
@@ -166,7 +171,7 @@ def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
 
 def test_a_fault_that_begins_late_keeps_its_duration() -> None:
     faults = [FaultTime(Nanos(at * SECOND), Nanos(8 * SECOND)) for at in (1, 10, 19)]
-    run = cluster(faults, keeps_durations=True)
+    run = cluster(faults, late_faults_keep_duration=True)
     run.confirm_after = 3 * SECOND
     run.run()
     assert (run.lengths_s(), len(run.times(Inject))) == ([8, 8], 2)
@@ -195,15 +200,15 @@ def test_the_next_fault_waits_for_the_recovery() -> None:
     assert 3 * SECOND < run.times(Inject)[1] - run.times(Inject)[0] < 3.5 * SECOND
 
 
-@pytest.mark.parametrize("reaction_max_ns", [0, 14 * SECOND])
-def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_max_ns: int) -> None:
-    run = cluster(dense(), reaction_max_ns=reaction_max_ns)
+@pytest.mark.parametrize("reaction_wait_ns", [0, 14 * SECOND])
+def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_wait_ns: int) -> None:
+    run = cluster(dense(), reaction_wait_ns=reaction_wait_ns)
     run.election = FOREVER // 2
     for second in range(2, 30):  # It is restored by hand, and never another node leads.
         run.at(second * SECOND + 700 * MS, lambda: run.lead("n0"))
     run.run()
     first, *later = run.lengths_s()
-    assert first == pytest.approx(max(WAIT_MAX_NS, reaction_max_ns) / 1e9, abs=0.01)
+    assert first == pytest.approx(max(WAIT_MAX_NS, reaction_wait_ns) / 1e9, abs=0.01)
     assert set(later) == {0.5}
 
 

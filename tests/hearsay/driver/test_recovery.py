@@ -56,7 +56,7 @@ def run_with(
             yield MS, Failed(reason)
 
     options = replace(
-        some_options(), recovery_max=Nanos(60 * SECOND), quiet=Nanos(quiet_s * SECOND)
+        some_options(), recovery_max=Nanos(60 * SECOND), final_pause=Nanos(quiet_s * SECOND)
     )
     generator = Stagger(Nanos(20 * MS), RngState(1), Calls(calls or cycle(MIXED)))
     faults = [FaultTime(Nanos(3 * SECOND), Nanos(SECOND))]

@@ -198,7 +198,7 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
     forms = chain(*reductions(failed, symptom(failed, ns(3))).values())
     possible = [form for form in forms if shrink._is_supported(spec, failed, form)]
     assert {kind_of(one.fault) for form in possible for one in form.steps} == kinds
-    assert {form.nodes for form in possible} == sizes
+    assert {form.node_count for form in possible} == sizes
 
 
 def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(

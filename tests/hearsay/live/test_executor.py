@@ -120,7 +120,7 @@ async def campaign(
     driver = Driver(
         DriverOptions(
             concurrency=1,
-            nodes_count=1,
+            node_count=1,
             time_limit=Nanos(200 * MS),
             operation_timeout=Nanos(50 * MS),
             recovery_max=Nanos(50 * MS),

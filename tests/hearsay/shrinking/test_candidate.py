@@ -32,7 +32,7 @@ N1 = Named((NODES[1],))
 
 
 def run_of(*steps: TimedFault, nodes: int = 3) -> Candidate:
-    return Candidate(steps=steps, time_ns=ns(60), clients=4, nodes=nodes)
+    return Candidate(steps=steps, time_ns=ns(60), client_count=4, node_count=nodes)
 
 
 def test_gaps_are_closed_and_overlaps_kept() -> None:

@@ -25,8 +25,8 @@ FAULTS: dict[int, Fault] = {4: CUT, 11: KILL}
 ORIGINAL = Candidate(
     steps=tuple(step(2 + 3 * n, 2, FAULTS.get(n, Pause(Follower()))) for n in range(16)),
     time_ns=ns(50),
-    clients=10,
-    nodes=5,
+    client_count=10,
+    node_count=5,
 )
 
 
@@ -63,7 +63,7 @@ def test_the_fault_just_before_the_violation_is_tried_first() -> None:
     search, trials = searched(lambda one: KILL in faults_of(one))
     assert faults_of(trials[0].candidate) == [KILL]
     assert search.best == Candidate(
-        steps=(step(0.5, 0.5, KILL),), time_ns=ns(1.5), clients=2, nodes=3
+        steps=(step(0.5, 0.5, KILL),), time_ns=ns(1.5), client_count=2, node_count=3
     )
     assert len(trials) < 60
 
@@ -91,12 +91,12 @@ def test_the_rate_comes_from_the_last_trials_alone() -> None:
     assert search.best is not None
     last = [(one.candidate, one.is_measurement) for one in trials[-MEASUREMENTS:]]
     assert last == [(search.best, True)] * MEASUREMENTS
-    assert search.counts_for(search.best, fresh=True).failures == MEASUREMENTS
+    assert search.counts_for(search.best, is_fresh=True).failures == MEASUREMENTS
 
 
 def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
     steps = (step(1, 1, CUT), step(9, 1, Kill(AnyNode())))
-    original = Candidate(steps=steps, time_ns=ns(20), clients=1, nodes=3)
+    original = Candidate(steps=steps, time_ns=ns(20), client_count=1, node_count=3)
     search, _ = searched(lambda one: KILL in faults_of(one), original=original)
     assert search.best is not None
     assert faults_of(search.best) == [KILL]
@@ -124,8 +124,8 @@ def test_a_run_that_never_fails_again_has_no_result() -> None:
 
 
 def test_impossible_candidates_are_not_tried() -> None:
-    _, trials = searched(lambda _: 1, is_possible=lambda one: one.nodes == 5)
-    assert {one.candidate.nodes for one in trials} == {5}
+    _, trials = searched(lambda _: 1, is_possible=lambda one: one.node_count == 5)
+    assert {one.candidate.node_count for one in trials} == {5}
 
 
 def test_the_end_of_the_budget_goes_to_measuring() -> None:

@@ -93,14 +93,14 @@ async def test_damage_ends_before_the_last_write(tmp_path: Path, last_write: int
     async with Watched(system, 1, tmp_path, random.Random(1)) as running:
         assert await running.add(0, *ELEMENTS)
         flipped = await inject(FlipBit(All()), running.controls, random.Random(1))
-        assert flipped.effect == bool(last_write)
+        assert flipped.took_effect == bool(last_write)
         assert ("of byte 0 of sets.log" in flipped.detail) == bool(last_write)
 
 
 async def test_a_node_that_refuses_damaged_files_gets_them_fixed(tmp_path: Path) -> None:
     async with sets(tmp_path) as system:
         flipped = await inject(FlipBit(All()), system.controls, random.Random(1))
-        assert flipped.effect
+        assert flipped.took_effect
         assert "flipped bit" in flipped.detail
         did = await undo(flipped, system.controls)
         assert did.effect

@@ -14,13 +14,13 @@ CONDITIONS: list[CallCondition] = [LOSES, DELAYS, *map(RpcFault, RpcFaultKind)]
 def test_no_condition_shields_a_request_from_another() -> None:
     for pair in permutations(CONDITIONS, 2):
         both = sample_request_action(pair, "", lambda: 0.5)
-        for condition in () if both.lost else pair:
+        for condition in () if both.is_lost else pair:
             alone = sample_request_action([condition], "", lambda: 0.5)
-            assert not alone.lost, pair
+            assert not alone.is_lost, pair
             assert both.copies >= alone.copies, pair
             assert both.delay_ns >= alone.delay_ns, pair
             assert set(alone.kinds) - {RpcFaultKind.REORDER} <= set(both.kinds), pair
 
 
 def test_a_delay_does_not_shield_a_reply_from_a_loss() -> None:
-    assert sample_reply_action([DELAYS, LOSES], lambda: 0.5).lost
+    assert sample_reply_action([DELAYS, LOSES], lambda: 0.5).is_lost

@@ -45,7 +45,7 @@ class Scripted:
 def test_a_call_names_its_files(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to("real")
-    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat").when(2, os.O_DSYNC))
+    handler = Scripted(*traps_of((*SYNCS, *RENAMES)), Trap("openat").if_argument_has(2, os.O_DSYNC))
     expected = {
         "os.fsync(file)": ["data"],
         "mmap.mmap(file, 4096).flush()": ["data"],
@@ -80,7 +80,7 @@ def test_a_call_names_its_files(tmp_path: Path) -> None:
 def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "real" / "log").touch()
-    handler = Scripted(Trap("openat").when(2, os.O_DSYNC), Trap("fsync"))
+    handler = Scripted(Trap("openat").if_argument_has(2, os.O_DSYNC), Trap("fsync"))
     with supervised(tmp_path, handler) as program:
         program.do("from hearsay.system_under_test.processes import linux")
         private = "linux.mount('none', '/', flags=linux.MS_REC_PRIVATE)"

@@ -492,8 +492,8 @@ class _BeamSearch:
         self._memory = larger
         rehash(larger, self._words)
 
-    def _bytes_needed(self, rows: int) -> int:
-        return rows * (2 * 8 * self._row_words + 40) + 8 * self._memory.trail_op.size
+    def _bytes_needed(self, row_count: int) -> int:
+        return row_count * (2 * 8 * self._row_words + 40) + 8 * self._memory.trail_op.size
 
     def _compact_or_grow_trails(self) -> None:
         memory = self._memory
@@ -587,19 +587,19 @@ def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
     )
 
 
-def _with_rows(memory: Memory, rows: int) -> Memory:
-    """Return ``memory`` with new, empty arrays that have room for ``rows`` configurations."""
+def _with_rows(memory: Memory, row_count: int) -> Memory:
+    """Return ``memory`` with new, empty arrays that have room for ``row_count`` configurations."""
     size = 1
-    while size < 2 * rows:
+    while size < 2 * row_count:
         size *= 2
     width = memory.pool.shape[1]
     return memory._replace(
-        frontier=np.zeros((rows, width), dtype=np.int64),
-        frontier_trail=np.full(rows, -1, dtype=np.int32),
-        pool=np.zeros((rows, width), dtype=np.int64),
-        pool_trail=np.full(rows, -1, dtype=np.int32),
-        pool_next=np.zeros(rows, dtype=np.int32),
-        pool_flag=np.zeros(rows, dtype=np.uint8),
+        frontier=np.zeros((row_count, width), dtype=np.int64),
+        frontier_trail=np.full(row_count, -1, dtype=np.int32),
+        pool=np.zeros((row_count, width), dtype=np.int64),
+        pool_trail=np.full(row_count, -1, dtype=np.int32),
+        pool_next=np.zeros(row_count, dtype=np.int32),
+        pool_flag=np.zeros(row_count, dtype=np.uint8),
         heads=np.zeros(size, dtype=np.int32),
         stamps=np.full(size, -1, dtype=np.int32),
     )

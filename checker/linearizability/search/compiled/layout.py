@@ -571,7 +571,7 @@ def _mark_unread_writes(
     put: Int64s,
     invoked_at: Int32s,
     returned_at: Int32s,
-    values: int,
+    value_count: int,
     is_unread: UInt8s,
 ) -> None:
     """Mark in ``is_unread`` the answered writes (not compare-and-sets) that no op can have seen.
@@ -579,7 +579,7 @@ def _mark_unread_writes(
     A write A is certainly overwritten once a write that began after A ended has ended too. So an op
     can have seen A only if it began before that moment, ended after A began, and saw A's value.
     """
-    needed_until = np.full(values + 1, -1, dtype=np.int32)
+    needed_until = np.full(value_count + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)
     first, count = 0, 0
     for i in range(event_type.size):

@@ -37,7 +37,7 @@ from hearsay.system_under_test.processes.ports import ReservedPort
 
 
 def up(
-    nodes: int,
+    node_count: int,
     configuration: Path | None,
     gateway_port: int,
     data: Path,
@@ -64,7 +64,7 @@ def up(
             if configuration.resolve() != copy.file.resolve():
                 _write_configuration(copy)
             return _run_all(copy, data, bug, rebuild=rebuild)
-        ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(nodes)]
+        ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(node_count)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
         config = Configuration(data / FILE_NAME, "hand", addresses, gateway)

@@ -57,7 +57,7 @@ class Elections:
             and self._is_voter()
             and state.rules.campaigns_on_timeout(state.term)
         ):
-            self._campaign(transfer=False)
+            self._campaign(is_transfer=False)
         else:
             self._reset_election_timer()
 
@@ -126,7 +126,7 @@ class Elections:
         state.outbox.answer(message.source, message.request, TimeoutNowReply())
         is_late = state.is_leader or request.term != state.term
         if not is_late and not state.recovering and self._is_voter():
-            self._campaign(transfer=True)
+            self._campaign(is_transfer=True)
 
     def on_persisted(self) -> None:
         """Count a candidate's vote for itself, now that the vote is on disk."""
@@ -136,11 +136,11 @@ class Elections:
 
     # --- steps -----------------------------------------------------------------
 
-    def _campaign(self, *, transfer: bool) -> None:
-        if self._state.rules.needs_pre_vote(transfer=transfer):
+    def _campaign(self, *, is_transfer: bool) -> None:
+        if self._state.rules.needs_pre_vote(is_transfer=is_transfer):
             self._begin_pre_vote()
         else:
-            self._begin_election(transfer=transfer)
+            self._begin_election(is_transfer=is_transfer)
 
     def _begin_pre_vote(self) -> None:
         state = self._state
@@ -150,14 +150,14 @@ class Elections:
         self._request_votes(RequestVote(Term(state.term + 1), state.log.last, pre_vote=True))
         self._tally_votes()
 
-    def _begin_election(self, *, transfer: bool = False) -> None:
+    def _begin_election(self, *, is_transfer: bool = False) -> None:
         state = self._state
         self._reset_election_timer()
         self._votes = set()  # Our own vote counts only once it is durable; see ``on_persisted``.
         state.enter_term(Term(state.term + 1), Role.CANDIDATE)
         state.vote_for(state.id)
         self._request_votes(
-            RequestVote(state.term, state.log.last, pre_vote=False, transfer=transfer)
+            RequestVote(state.term, state.log.last, pre_vote=False, transfer=is_transfer)
         )
 
     def _tally_votes(self) -> None:

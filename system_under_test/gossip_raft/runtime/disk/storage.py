@@ -476,10 +476,10 @@ class FileStorage:
         elif self._timer is None:
             self._schedule_retry(self._retry_ballast)
 
-    def _set_full(self, full: bool) -> None:
-        if full != self._full:
-            self._full = full
-            self._on_full(full)
+    def _set_full(self, is_full: bool) -> None:
+        if is_full != self._full:
+            self._full = is_full
+            self._on_full(is_full)
 
     def _fail(self, error: BaseException) -> None:
         self._broken = True

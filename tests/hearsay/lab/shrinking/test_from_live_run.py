@@ -99,7 +99,7 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
 def test_live_trials_take_over_if_no_simulated_run_fails(
     live: RunDirectory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.lab.cli.shrink.worlds", lambda _: iter(()))
+    monkeypatch.setattr("hearsay.lab.cli.shrink.reseeded_plans", lambda _: iter(()))
     done = hearsay_here("shrink", live.path, "--runs", "1", "--jobs", "1", "--store", tmp_path)
     assert "after 1 trial" in done.stdout, done
 

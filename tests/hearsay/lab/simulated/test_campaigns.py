@@ -52,8 +52,8 @@ LEASING: Final = Campaign(
 class NeverLapses(Rules):
     """Buggy rules: a leader that hears from no other node keeps leading and serving reads."""
 
-    def has_active_quorum(self, contacts: int, members: int) -> bool:
-        del contacts, members
+    def has_active_quorum(self, contacts: int, voter_count: int) -> bool:
+        del contacts, voter_count
         return True
 
     def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:

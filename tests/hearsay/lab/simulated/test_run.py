@@ -28,8 +28,8 @@ from tests.processes import python
 
 
 class NobodyLeads(Rules):
-    def wins_election(self, votes: int, members: int) -> bool:
-        del votes, members
+    def wins_election(self, votes: int, voter_count: int) -> bool:
+        del votes, voter_count
         return False
 
 

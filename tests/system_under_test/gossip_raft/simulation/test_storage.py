@@ -86,7 +86,7 @@ def test_a_torn_tail_is_cut_and_the_log_goes_on_after_it() -> None:
     machine = Machine()
     machine.write(appending(1, 3))
     machine.begin(appending(4, 5))
-    machine.disk.on_power_loss(torn=True)
+    machine.disk.on_power_loss(is_torn=True)
     assert machine.disk.open() == "the last record was incomplete"
     machine.write(appending(4, 4))
     assert len(machine.restarted().log) == 4
