@@ -131,7 +131,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a node records the wrong reason for stopping": Lie(
         Stopped,
-        "The reason is for people. The preceding events show what went wrong.",
-        lambda e, _: replace(e, reason="out of order"),
+        "The reason is for people and diagnoses. The preceding events show what went wrong.",
+        lambda e, _: replace(e, reason="out of order", violation="truncate-as-leader"),
     ),
 }

@@ -141,9 +141,9 @@ def long_ago(_rules: Rules, _now: int, ticked: int) -> int:
     return ticked
 
 
-def for_ever(_rules: Rules, _usual: int | None, least: int, most: int) -> int:
-    del least
-    return most
+def for_ever(_rules: Rules, _usual: int | None, minimum: int, maximum: int) -> int:
+    del minimum
+    return maximum
 
 
 WRONG: dict[str, tuple[Rule, ...]] = {
