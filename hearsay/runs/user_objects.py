@@ -19,6 +19,8 @@ class UserObjects:
 
     system: System | None = None
     workload: Workload | None = None
+    has_workload_path: bool = False
+    """True if the workload was given by an import path, which may name another system's."""
 
 
 NO_OBJECTS: Final = UserObjects()

@@ -87,7 +87,7 @@ def load_workload(
     if (listed := _LISTED.fullmatch(import_path)) is None:
         return validate_workload(load(import_path, Workload, "--workload"))
     system = objects.system
-    if system is None:
+    if system is None or objects.has_workload_path:
         system = load(listed["system"], _SYSTEM, "--workload")
     system = with_settings(system, settings or {}, System)
     found = workloads_of(system).get(listed["name"])

@@ -16,10 +16,11 @@ from hearsay import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.library import run as library
 from hearsay.library.progress import CheckProgress
+from hearsay.library.run import live_options_of, user_objects
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All
-from hearsay.planning.resolve import RunSpec
+from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.runs.store import RunDirectory
 from tests.commands import hearsay_here
 from tests.hearsay.cli.inspecting.test_check import journal
@@ -213,3 +214,18 @@ def test_objects_that_no_import_finds_are_run_and_checked(tmp_path: Path, how: s
     }
     result = hearsay.run(**ways[how], faults="none", time=1, seed=1, store=tmp_path)
     assert [anomaly.kind for anomaly in result.anomalies] == ["local"]
+
+
+class OtherSwaps(Swaps):
+    name = Swaps().name
+
+
+class Other(Mine):
+    workloads = (OtherSwaps(),)
+
+
+def test_a_workload_of_another_system_is_not_looked_up_in_the_object() -> None:
+    system, workload = Mine(), f"{__name__}:Other.workloads[{OtherSwaps.name}]"
+    objects = user_objects(system, workload)
+    options = live_options_of(system, {"workload": workload}, objects)
+    assert isinstance(resolve(options, objects=objects).workload, OtherSwaps)
