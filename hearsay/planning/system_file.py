@@ -164,7 +164,7 @@ def count_nodes(system: System, requested: int | None) -> int | None:
             f"{type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
             f" {total} nodes and not {requested}; leave --nodes out",
         )
-    return total or requested or system.defaults.nodes
+    return total or (system.defaults.nodes if requested is None else requested)
 
 
 def _load_bundled(name: str) -> System:

@@ -159,6 +159,8 @@ def test_run_leaves_the_programs_signal_handlers_in_place(tmp_path: Path) -> Non
         ({"tiem": 3}, "did you mean time"),
         ({"time": "long"}, "--time"),
         ({"repeat": 0}, "--repeat"),
+        ({"repeat": "2"}, "--repeat"),
+        ({"nodes": 0}, "--nodes"),
     ],
 )
 def test_wrong_option_is_bad_input_and_makes_no_run(
