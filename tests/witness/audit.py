@@ -12,8 +12,9 @@ import msgspec
 
 import hearsay
 from hearsay.base.units import MS, SECOND
-from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.journal import read_journal
+from hearsay.planning.faults import read_run_schedule
 from tests.witness.node import Entry
 from tests.witness.system import Witness
 
@@ -22,22 +23,24 @@ LATENCY_NS = 300 * MS
 CAUSES = {"ENOSPC": "disk:full", "EROFS": "disk:read-only", "EIO": "disk:fail-sync"}
 JOURNAL_LAG_NS = SECOND // 2
 """The journal has the beginning and the end of a fault only after they have taken effect."""
-RESTART_MAX_NS = 3 * SECOND
-"""It has the end of a disk fault only after the node's restart."""
 
 
 @dataclass(frozen=True, slots=True)
 class Period:
-    """A fault, with the true times at which it was journaled."""
+    """A fault, with the true times at which it was journaled, and was planned to end."""
 
     fault: FaultBegan
     began_ns: int
     ended_ns: int
+    planned_end_ns: int
 
     def covers(self, entry: Entry) -> bool:
         """Return whether the fault was certainly active all the time of ``entry``."""
-        lag_ns = RESTART_MAX_NS if self.fault.kind.startswith("disk") else JOURNAL_LAG_NS
-        return self.began_ns < entry.began_ns and entry.ended_ns < self.ended_ns - lag_ns
+        until_ns = self.ended_ns - JOURNAL_LAG_NS
+        if self.fault.kind.startswith("disk"):
+            # Its end is journaled only after the node's restart, which may take any time.
+            until_ns = min(until_ns, self.planned_end_ns)
+        return self.began_ns < entry.began_ns and entry.ended_ns < until_ns
 
 
 def audit(schedule: Path, seconds: int, network: str = "proxies") -> dict[str, object]:
@@ -50,8 +53,15 @@ def audit(schedule: Path, seconds: int, network: str = "proxies") -> dict[str, o
     events = read_journal(run.directory.journal).events
     origin_ns = run.directory.read_record().clock_origin_ns
     ends = {it.fault: it.time for it in events if isinstance(it, FaultEnded)}
+    steps = read_run_schedule(run.directory, run.options).steps
+    start = next(it for it in events if isinstance(it, Note) and it.topic == "main-phase")
     periods = [
-        Period(it, origin_ns + it.time, origin_ns + ends[it.fault])
+        Period(
+            it,
+            origin_ns + it.time,
+            origin_ns + ends[it.fault],
+            origin_ns + start.time + steps[it.fault].end_ns,
+        )
         for it in events
         if isinstance(it, FaultBegan)
     ]
