@@ -21,6 +21,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All
 from hearsay.planning.resolve import RunSpec, resolve
+from hearsay.planning.system_file import load_system
 from hearsay.runs.store import RunDirectory
 from tests.commands import hearsay_here
 from tests.hearsay.cli.inspecting.test_check import journal
@@ -218,16 +219,9 @@ def test_objects_that_no_import_finds_are_run_and_checked(tmp_path: Path, how: s
     assert [anomaly.kind for anomaly in result.anomalies] == ["local"]
 
 
-class OtherSwaps(Swaps):
-    name = Swaps().name
-
-
-class Other(Mine):
-    workloads = (OtherSwaps(),)
-
-
 def test_a_workload_of_another_system_is_not_looked_up_in_the_object() -> None:
-    system, workload = Mine(), f"{__name__}:Other.workloads[{OtherSwaps.name}]"
+    system = load_system("gossip-raft")
+    workload = f"{ROOT}/examples/workload.py:system.workloads[shelves]"
     objects = user_objects(system, workload)
     options = live_options_of(system, {"workload": workload}, objects)
-    assert isinstance(resolve(options, objects=objects).workload, OtherSwaps)
+    assert resolve(options, objects=objects).workload.name == "shelves"

@@ -94,8 +94,8 @@ def all_of_it(_rules: Rules, commit: int, _last: int) -> int:
     return commit
 
 
-def the_first(_rules: Rules, _there: object, *, before: object, initial: object) -> object:
-    del before
+def the_first(_rules: Rules, _there: object, *, previous: object, initial: object) -> object:
+    del previous
     return initial
 
 
@@ -124,8 +124,8 @@ def another(_rules: Rules, put: PutEntries) -> PutEntries:
     return structs.replace(put, session=replace(put.session, client=ClientId("another")))
 
 
-def nothing_done(_rules: Rules, entry: Entry, _now: int, *, stops: bool) -> Entry:
-    del stops
+def nothing_done(_rules: Rules, entry: Entry, _now: int, *, is_stopping: bool) -> Entry:
+    del is_stopping
     return replace(entry, commands=())
 
 
@@ -137,8 +137,8 @@ def all_kept(_rules: Rules, changes: object) -> object:
     return changes
 
 
-def long_ago(_rules: Rules, _now: int, ticked: int) -> int:
-    return ticked
+def long_ago(_rules: Rules, _now: int, last_tick_at: int) -> int:
+    return last_tick_at
 
 
 def for_ever(_rules: Rules, _usual: int | None, minimum: int, maximum: int) -> int:
