@@ -150,7 +150,7 @@ def _op_lines(
                     source="operations",
                     who=f"p{op.process}",
                     text=f"op {op.index}{op.node and f' at {op.node}'}: {description} ({called})",
-                    op_index=op.index,
+                    op=op.index,
                     is_proof=op.index in proof,
                 )
 

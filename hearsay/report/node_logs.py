@@ -29,7 +29,7 @@ class LogLine:
         source: One of ``SOURCES``.
         who: A node, a client process ("p4"), or "" for the run as a whole.
         text: The event, in words.
-        op_index: The number of the operation that began or ended, if any.
+        op: The number of the operation that began or ended, if any.
         is_proof: True if the line is part of the proof of the violation that is shown.
     """
 
@@ -37,7 +37,7 @@ class LogLine:
     source: str
     who: str
     text: str
-    op_index: int | None = None
+    op: int | None = None
     is_proof: bool = False
 
 

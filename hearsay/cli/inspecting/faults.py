@@ -43,7 +43,7 @@ class _FaultInfo:
 
     kind: str
     summary: str
-    is_supported: bool
+    works: bool
     in_all: bool = False
     means: tuple[str, ...] = ()
     faults: tuple[str, ...] = ()
@@ -68,7 +68,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
     if name is not None:
         if name not in kinds:
             raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
-        if not kinds[name].is_supported:
+        if not kinds[name].works:
             raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
@@ -90,14 +90,12 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
     for kind, entry in catalogue.kinds.items():
         if kind not in supported:
             reason = catalogue.explain_unsupported(kind, nodes)
-            kinds[kind] = _FaultInfo(
-                kind=kind, summary=entry.summary, is_supported=False, why_not=reason
-            )
+            kinds[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
             continue
         kinds[kind] = _FaultInfo(
             kind=kind,
             summary=entry.summary,
-            is_supported=True,
+            works=True,
             in_all=(without_variant(kind) if is_default_variant(kind) else kind) in default_kinds,
             means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
             faults=tuple(template.describe() for template in supported[kind]),
@@ -112,7 +110,7 @@ def _print_list(kinds: Sequence[_FaultInfo]) -> None:
     """Print the kinds that work, under their mechanisms; then the others, by the reason."""
     working, unsupported = defaultdict(list), defaultdict(list)
     for each in kinds:
-        if each.is_supported:
+        if each.works:
             working[_describe_mechanism(each)].append(each)
         else:
             unsupported[each.why_not].append(each.kind)

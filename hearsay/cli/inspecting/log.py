@@ -177,8 +177,7 @@ def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) ->
     lines = _select("line", log, LogSelection.accepts_line, selection, window, as_json=as_json)
     marked = frozenset() if window is None else window.ops
     shown = [
-        replace(it, is_proof=True) if it.op_index in marked else it
-        for it in lines[: selection.first]
+        replace(it, is_proof=True) if it.op in marked else it for it in lines[: selection.first]
     ]
     if as_json:
         for line in shown:

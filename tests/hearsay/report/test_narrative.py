@@ -55,7 +55,7 @@ def test_it_has_what_may_have_changed_the_key_between_the_ends_of_the_proof(
 ) -> None:
     narrative = narrated(run)
     assert narrative.title == "What happened on s from 1.000 s to 5.100 s"
-    assert [(line.op_index, line.is_proof) for line in narrative.lines] == [
+    assert [(line.op, line.is_proof) for line in narrative.lines] == [
         (1, True),
         (4, False),
         (5, True),
@@ -109,4 +109,4 @@ def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -
     narrative = narrated(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
     lines = abridged(narrative).lines
     assert (len(narrative.lines), len(lines)) == (499, 17)
-    assert [line.op_index for line in lines if line.is_proof] == [0, 250, 498]
+    assert [line.op for line in lines if line.is_proof] == [0, 250, 498]
