@@ -52,6 +52,7 @@ def buggy(bug: str, seed: int) -> list[str]:
     return calls
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("bug", ["stale-read", "lost-write", "value-from-nowhere"])
 def test_a_bug_of_registers_has_one_signature_with_any_seed(bug: str) -> None:
     assert [symptoms("cas-register", *buggy(bug, seed)) for seed in range(3)] == [{bug}] * 3

@@ -32,15 +32,16 @@ def test_every_wrong_node_has_a_trial() -> None:
     assert {name for name, _, _ in BUGS} <= set(CHALLENGES)
 
 
+@pytest.mark.deep
 @pytest.mark.live
 @pytest.mark.parametrize(
     ("challenge", "bug"),
     [
         ("1", ""),
         ("1", "EchoesInCapitals"),
-        pytest.param("lin-kv", "", marks=pytest.mark.deep),
-        pytest.param("2", "OmitsItsName", marks=pytest.mark.deep),
-        pytest.param("6c", "", marks=pytest.mark.deep),
+        ("lin-kv", ""),
+        ("2", "OmitsItsName"),
+        ("6c", ""),
     ],
 )
 def test_a_short_run_catches_only_a_wrong_node(tmp_path: Path, challenge: str, bug: str) -> None:

@@ -20,6 +20,7 @@ def test_correct_nodes_break_no_rule() -> None:
     assert result.states > 100
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("bug", "steps", "rule"),
     [
@@ -28,7 +29,7 @@ def test_correct_nodes_break_no_rule() -> None:
         ("votes-twice", 3, "one vote a term"),
         ("counts-any-term", 4, "leader completeness"),
         ("adoption-is-a-vote", 4, "leader completeness"),
-        pytest.param("answers-without-term", 6, "linearizability", marks=pytest.mark.deep),
+        ("answers-without-term", 6, "linearizability"),
     ],
 )
 def test_a_bug_is_found_with_the_fewest_steps(bug: str, steps: int, rule: str) -> None:

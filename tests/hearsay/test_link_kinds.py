@@ -26,6 +26,7 @@ ON_LINKS = [
 ]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("kind", ON_LINKS)
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)

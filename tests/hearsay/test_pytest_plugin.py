@@ -122,6 +122,7 @@ def kept(suite: pytest.Pytester) -> list[str]:
     return [f"{run.workload} {run.verdict}" for run in search_runs(suite.path / "runs")]
 
 
+@pytest.mark.deep
 def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pytester) -> None:
     suite.makepyfile(SIMULATED)
     # Only this test runs the plugin under xdist.
@@ -286,6 +287,7 @@ def test_seeds_are_fresh_and_printed_unless_they_are_fixed(suite: pytest.Pyteste
     assert seeds("--hearsay-seed", "7") == (["5", "7", "7"], ["7", "7"])
 
 
+@pytest.mark.deep
 def test_a_marked_test_that_makes_no_run_fails(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
         import pytest

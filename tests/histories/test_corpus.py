@@ -55,6 +55,7 @@ DISGUISES: Final[dict[str, Callable[[int], object]]] = {
 }
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize("disguise", DISGUISES)
 def test_the_verdict_does_not_depend_on_the_kind_of_values(disguise: str) -> None:

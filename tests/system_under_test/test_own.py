@@ -123,6 +123,7 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
     assert "no database today" in done.stderr
 
 
+@pytest.mark.deep
 @pytest.mark.live
 @pytest.mark.parametrize(
     ("does", "code", "message"),
@@ -136,12 +137,11 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
             "an error in the client ended each of the first 20 calls: SystemExit: 0 (",
         ),
         ("if isinstance(call, CompareAndSet): raise NotImplementedError", 3, "calls of 'cas' was"),
-        pytest.param(
+        (
             "self.calls = getattr(self, 'calls', 0) + 1\n"
             "        if self.calls > 5: __import__('threading').Event().wait()",
             2,
             "The run is incomplete: --system: your code blocks the event loop",
-            marks=pytest.mark.deep,
         ),
     ],
     ids=["leaves processes and exits", "knows no compare-and-set", "blocks after a while"],

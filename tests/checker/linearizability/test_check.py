@@ -26,7 +26,6 @@ from hearsay.histories.notation_parser import parse_history
 from tests.checker.oracle import is_linearization
 from tests.checker.random_histories import Shape, correct_history
 from tests.checker.verdicts import holds
-from tests.sampling import deep_after
 
 VALID = {
     "reads see what is there": """
@@ -280,7 +279,8 @@ def test_indices_of_a_part_of_a_run_are_those_of_the_run() -> None:
     assert verdict.anomalies[0].evidence == (2,)
 
 
-@pytest.mark.parametrize("value", deep_after(1, ["made up", "stale", "from the future"]))
+@pytest.mark.deep
+@pytest.mark.parametrize("value", ["made up", "stale", "from the future"])
 def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: str) -> None:
     # Crashed writes repeat five values so often that no search gets as far as the bad answer.
     shape = Shape(ops=4000, processes=5, values=5, unknown=0.02, failed=0.0)

@@ -69,6 +69,7 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
     assert counts["PatternCounterexample"] > histories_max // 25, counts
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_large_correct_histories_have_a_witness(name: str) -> None:
     rng = random.Random(name)

@@ -175,6 +175,7 @@ def serial(*exchanges: tuple[Call, object]) -> History:
     )
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(
     ("model", "plain"),

@@ -32,6 +32,7 @@ SEEDS = range(10)
 
 # Where updates can get lost, a list that is read after the transaction's own append may differ
 # from the list at any commit. So such databases keep their promise for registers only.
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("database", "lists", "kept", "broken"),
     [

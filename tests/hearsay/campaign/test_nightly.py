@@ -36,6 +36,7 @@ seeds = "1..1"
 """
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", ["partitions", "crashes", "clocks", "disks", "nightly"])
 def test_a_session_adds_its_arguments_to_a_live_and_simulated_campaign(
     name: str, monkeypatch: pytest.MonkeyPatch

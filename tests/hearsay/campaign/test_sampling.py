@@ -297,6 +297,7 @@ def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
     assert str(stuck.value.error) == "try: apt install store"
 
 
+@pytest.mark.deep
 def test_a_failure_of_any_system_is_shrunk_live(store: RunStore) -> None:
     spec, text = default_spec({"system": "tidied.py", "faults": "tidy"}, 10)
     directory, record = open_campaign(store.root, None, spec, text)
@@ -395,6 +396,7 @@ def test_a_wrong_setting_is_blamed_on_where_it_was_given(tmp_path: Path, setting
         pooled(tmp_path, f'["kill"]\nset = "{setting}"', set=["log_keep=1"])
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
 def test_leases_never_meet_clocks_of_the_wrong_rate(tmp_path: Path, typed: dict[str, str]) -> None:
     tasks = pooled(tmp_path, '["kill", "clock"]', **typed)

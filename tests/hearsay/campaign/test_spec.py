@@ -206,6 +206,7 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
         read_spec(tmp_path / "nowhere.toml")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("path", sorted((ROOT / "campaigns").glob("*.toml")), ids=lambda p: p.stem)
 def test_the_campaigns_that_come_along_can_be_run(path: Path) -> None:
     spec, _ = read_spec(path)

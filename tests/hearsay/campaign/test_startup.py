@@ -59,6 +59,7 @@ def dropped(folder: Path, workers: Workers) -> dict[str, str]:
     return coverage.dropped
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("value", ["set cache=0", "set cache=5", "nodes=1"])
 def test_only_the_value_that_cannot_start_is_dropped(tmp_path: Path, value: str) -> None:
     name, text = value.split("=")

@@ -94,6 +94,7 @@ def test_wrong_usage_is_bad_input_and_help_is_not() -> None:
     assert hearsay_here("run", "--help").returncode == 0
 
 
+@pytest.mark.deep
 def test_threads_that_a_users_code_leaves_do_not_keep_the_process(tmp_path: Path) -> None:
     (tmp_path / "store.py").write_text(
         "import threading, time\n"

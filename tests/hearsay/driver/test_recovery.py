@@ -70,6 +70,7 @@ def found_in(run: Run) -> tuple[str, ...]:
     return signatures({"liveness": check_liveness(run.events, {})})
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("since_s", [3, 10])
 @pytest.mark.parametrize(
     ("hits", "hangs", "symptom"),
@@ -93,6 +94,7 @@ def test_what_does_not_recover_in_time_is_a_violation(
     assert isinstance(check_liveness(slow.events, {}), Valid)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "hits",
     [

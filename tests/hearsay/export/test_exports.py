@@ -104,6 +104,7 @@ def test_perfettos_file_is_of_its_format_and_holds_every_operation_in_lanes(
     assert {event.name for event in trace.traceEvents if event.ph == "C"} >= {"term", "committed"}
 
 
+@pytest.mark.deep
 def test_tables_hold_a_row_for_each_operation(
     store: Path, history: History, tmp_path: Path
 ) -> None:

@@ -39,6 +39,7 @@ def run(project: Path, typed: str, code: int) -> tuple[str, RunDirectory]:
     return done.stdout, RunStore(project / "runs").find("latest")
 
 
+@pytest.mark.deep
 def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(project: Path) -> None:
     message, made = run(project, "--faults kill --time 8 --seed 1", 0)
     assert "no leader is known" not in message
@@ -48,6 +49,7 @@ def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(projec
     assert len(made.read_schedule().steps) == len(began) + 1
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("limit", "code"), [("0.6", 1), ("60", 0), ("None", 0)])
 def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int) -> None:
     stall = (
@@ -85,6 +87,7 @@ def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
     assert ("Hearsay has slowed down n0" in message) == bool(threads)
 
 
+@pytest.mark.deep
 def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Path) -> None:
     dies = (
         "            if 'n1' in self.log.name or Path('dead').exists():\n"
@@ -104,6 +107,7 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
     assert all(isinstance(it.outcome, Ok) for it in last)
 
 
+@pytest.mark.deep
 def test_clients_that_all_hang_in_connect_get_a_warning(project: Path) -> None:
     edit(
         project / "system.py",
@@ -140,6 +144,7 @@ ASK = """
 """
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("read", "variant", "code"),
     [

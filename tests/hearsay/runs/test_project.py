@@ -89,10 +89,9 @@ def forge(run: RunDirectory, field: str, value: str) -> None:
     run.record.write_text(json.dumps(record))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("checkout", ["home", "named"])
-@pytest.mark.parametrize(
-    "command", ["check", "replay", pytest.param("shrink --runs 2 --jobs 1", marks=pytest.mark.deep)]
-)
+@pytest.mark.parametrize("command", ["check", "replay", "shrink --runs 2 --jobs 1"])
 def test_commands_use_this_checkout_or_the_named(home: Path, command: str, checkout: str) -> None:
     named = shutil.copytree(home / "harness", home.parent / "named/harness") / "moving.py"
     system = ("--system", named) if checkout == "named" else ()

@@ -18,7 +18,6 @@ from hearsay.nemesis.target import AnyNode, Follower, Leader
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import MEASUREMENTS, REPRODUCE_TRIES_MAX, LiveSearch, LiveTrial
 from tests.hearsay.shrinking.runs import ns, step, symptom
-from tests.sampling import deep_after
 
 CUT, KILL = Isolate(Leader()), Kill(Leader())
 FAULTS: dict[int, Fault] = {4: CUT, 11: KILL}
@@ -68,7 +67,8 @@ def test_the_fault_just_before_the_violation_is_tried_first() -> None:
     assert len(trials) < 60
 
 
-@pytest.mark.parametrize("seed", deep_after(2, range(12)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(12))
 @pytest.mark.parametrize("rate", [0.8, 0.4])
 def test_two_faults_far_apart_are_found_although_they_fail_by_chance(
     rate: float, seed: int
@@ -102,6 +102,7 @@ def test_a_random_target_becomes_the_leader_if_only_that_fails() -> None:
     assert faults_of(search.best) == [KILL]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("harsh", [PowerLoss(Leader(), torn=True), WipeDisk(Leader())])
 @pytest.mark.parametrize("kill_rate", [0.6, 0])
 def test_a_kill_replaces_a_harsher_fault_if_it_suffices(harsh: Fault, kill_rate: float) -> None:

@@ -72,6 +72,7 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
     assert "Enough runs have failed; 99,99" in done.stdout
 
 
+@pytest.mark.deep
 def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) -> None:
     options = (*FAILING, "--explore", "pct", "--store", tmp_path)
     done = hearsay("simulate", "--seeds", "5", *options)

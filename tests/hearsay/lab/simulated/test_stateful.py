@@ -60,11 +60,12 @@ class MinorityCommits(FaultFreeCluster):
     nodes = CATALOGUE["minority-commit"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("phases", "steps_max"),
     [
         pytest.param([Phase.generate], STEPS_MAX, id="found"),
-        pytest.param([Phase.generate, Phase.shrink], 4, id="shrunk", marks=pytest.mark.deep),
+        pytest.param([Phase.generate, Phase.shrink], 4, id="shrunk"),
     ],
 )
 def test_a_bug_is_found_and_its_example_shrinks_to_a_few_steps(

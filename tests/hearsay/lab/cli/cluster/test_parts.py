@@ -67,6 +67,7 @@ def test_parts_in_different_terminals_form_a_cluster(tmp_path: Path) -> None:
     assert "--rebuild restores them" in done.stderr
 
 
+@pytest.mark.deep
 @pytest.mark.live
 @pytest.mark.parametrize("typed", ["node n0", f"up --configuration {FILE_NAME}"])
 def test_a_node_in_a_terminal_prints_its_elections(tmp_path: Path, typed: str) -> None:
