@@ -279,7 +279,7 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
         details=(
             f"possible before operation {read.index}: {key} = {new.call.value}",
             f"operation {read.index} answered {old.call.value}: register held {new.call.value}",
-            f"possible state {new.call.value}: the read answered {old.call.value}",
+            f"in the possible state {new.call.value}: the read answered {old.call.value}",
         ),
         culprit=read.index,
         order=tuple(op.index for op in before),
