@@ -25,9 +25,11 @@ from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.ports import sockets_of
 
 _ESTABLISHED: Final = 1
-_LISTENING: Final = {"tcp": "0A", "udp": "07"}
-"""The state in /proc/net of a socket that anybody may connect or send to."""
+_LISTENING: Final = {"tcp": 10, "udp": 7}
+"""The state of a socket that anybody may connect or send to."""
 _IPV4_IN_IPV6: Final = socket.inet_pton(socket.AF_INET6, "::ffff:0.0.0.0")[:12]
+_INET_DIAG_MSG: Final = struct.Struct("=xB2x2s2s16s16s28xI")
+"""Of ``inet_diag_msg``: the state, both ports, both hosts, and the inode."""
 _UDIAG_SHOW_PEER: Final = 4
 _UNIX_DIAG_MSG: Final = struct.Struct("=4xI8xHHI")
 """``unix_diag_msg`` and its first attribute: the inode; length and type; the peer's inode."""
@@ -66,14 +68,11 @@ def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
     """Yield the inode of each connected socket, and that of the socket that it talks to."""
     connections: dict[tuple[_Address, _Address], int] = {}
     listeners: dict[_Address, int] = {}
-    for table in (protocol, f"{protocol}6"):
-        with suppress(FileNotFoundError):  # The kernel has no IPv6.
-            for line in (tree.PROC / "net" / table).read_text().splitlines()[1:]:
-                _, local, remote, state, *_, inode = line.split()[:10]
-                if int(state, 16) == _ESTABLISHED:
-                    connections[_parse_address(local), _parse_address(remote)] = int(inode)
-                elif state == _LISTENING[protocol]:
-                    listeners[_parse_address(local)] = int(inode)
+    for state, local, remote, inode in [*_query_sockets(protocol)] or _read_sockets(protocol):
+        if state == _ESTABLISHED:
+            connections[local, remote] = inode
+        elif state == _LISTENING[protocol]:
+            listeners[local] = inode
     for (near, far), own in connections.items():
         # The other end has no inode of its own until it is accepted, and in UDP it never has one.
         other = connections.get((far, near)) or listeners.get(far)
@@ -83,12 +82,37 @@ def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
             yield own, other
 
 
+def _query_sockets(protocol: str) -> Iterator[tuple[int, _Address, _Address, int]]:
+    """Yield the state, both addresses and the inode of the sockets that listen or are connected."""
+    states = 1 << _ESTABLISHED | 1 << _LISTENING[protocol]
+    number = socket.IPPROTO_TCP if protocol == "tcp" else socket.IPPROTO_UDP
+    for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
+        request = struct.pack("=BBxxI48x", family, number, states)
+        for answer in query_sock_diag(request, is_dump=True):
+            state, port, far_port, host, far_host, inode = _INET_DIAG_MSG.unpack_from(answer)
+            local = _address(host[:size], int.from_bytes(port))
+            yield state, local, _address(far_host[:size], int.from_bytes(far_port)), inode
+
+
+def _read_sockets(protocol: str) -> Iterator[tuple[int, _Address, _Address, int]]:
+    """Yield the same from /proc.  That is slow: it lists a minute's closed connections, too."""
+    for table in (protocol, f"{protocol}6"):
+        with suppress(FileNotFoundError):  # The kernel has no IPv6.
+            for line in (tree.PROC / "net" / table).read_text().splitlines()[1:]:
+                _, local, remote, state, *_, inode = line.split()[:10]
+                yield int(state, 16), _parse_address(local), _parse_address(remote), int(inode)
+
+
 def _parse_address(text: str) -> _Address:
     """Parse "0100007F:1F90": 32-bit words in the machine's byte order, and a port."""
     digits, _, port = text.partition(":")
     words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]
-    host = struct.pack(f"={len(words)}I", *words).removeprefix(_IPV4_IN_IPV6)
-    return _Address(host if any(host) else b"", int(port, 16))
+    return _address(struct.pack(f"={len(words)}I", *words), int(port, 16))
+
+
+def _address(host: bytes, port: int) -> _Address:
+    host = host.removeprefix(_IPV4_IN_IPV6)
+    return _Address(host if any(host) else b"", port)
 
 
 def _unix_socket_pairs() -> Iterator[tuple[int, int]]:
@@ -102,9 +126,6 @@ def _unix_socket_pairs() -> Iterator[tuple[int, int]]:
 
 
 _INET_DIAG_NOCOOKIE: Final = b"\xff" * 8
-_STATE_OFFSET: Final = 1
-_INODE_OFFSET: Final = 68
-"""The byte offset of the inode in a netlink answer: the last field of ``inet_diag_msg``."""
 
 
 class CallerLookup:
@@ -158,6 +179,6 @@ def _peer_socket(accepted: socket.socket) -> tuple[int, int]:
     hosts = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in ends)
     request = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
     for answer in query_sock_diag(request + ports + hosts + bytes(4) + _INET_DIAG_NOCOOKIE):
-        (inode,) = struct.unpack_from("=I", answer, _INODE_OFFSET)
-        return inode, answer[_STATE_OFFSET]
+        state, *_, inode = _INET_DIAG_MSG.unpack_from(answer)
+        return inode, state
     return 0, 0  # There is no such socket any more.
