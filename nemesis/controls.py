@@ -58,6 +58,9 @@ class NodeControl(Protocol):
     async def sources(self) -> Mapping[NodeId, NodeId]:
         """Return which node each node pulls its log from, for the nodes that report it."""
 
+    def indexes(self) -> Mapping[NodeId, int]:
+        """Return how far in the log each node was when it last reported that."""
+
     async def kill(self, *nodes: NodeId) -> None:
         """Kill the nodes at once: one that outlived another could save what that has lost."""
 

@@ -19,6 +19,7 @@ from hearsay.nemesis.fault import Fault, HealAll
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Shun
+from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.kinds import FaultTemplate, steps_of
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import All, AnyNode, Follower, Leader, TriggerNode
@@ -30,6 +31,7 @@ _DEFAULT_LOG_PATTERN: Final = (
 """The log lines at which faults strike, unless the system names its own."""
 _QUIET_NS: Final = Nanos(SECOND)
 _TRIGGER_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
+_OTHER_EVENTS_SHARE: Final = 0.25
 _AFTER_RESTART_MS: Final = (100, 200, 300, 500, 800)
 _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 
@@ -90,6 +92,13 @@ def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> T
     triggers, weights = zip(*(supported or [(Restarts(), 1)]), strict=True)
     chosen: Trigger = rng.choices(triggers, weights)[0]
     return chosen
+
+
+def recovery_trigger(rng: random.Random, catalogue: Catalogue) -> Trigger:
+    """Sample an event at a node that is catching up: mostly one of the first files it changes."""
+    if ChangesFile in catalogue.unsupported_triggers or rng.random() < _OTHER_EVENTS_SHARE:
+        return _choose_trigger(rng, Pause(Follower()), catalogue)
+    return ChangesFile("*", _QUIET_NS, count=rng.randint(1, max(_TRIGGER_COUNTS)))
 
 
 def _restarts_node(fault: Fault) -> bool:

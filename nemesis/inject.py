@@ -15,7 +15,18 @@ from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.base import ClusterView, Hit, LinkFault, NodeFault
 from hearsay.nemesis.faults.network import Shun
 from hearsay.nemesis.outage import Outage
-from hearsay.nemesis.target import NO_SOURCES, All, ChainRole, Named, ResolvedTarget, TriggerNode
+from hearsay.nemesis.target import (
+    NO_SOURCES,
+    All,
+    ChainRole,
+    Held,
+    Lagging,
+    Named,
+    Released,
+    ResolvedTarget,
+    TriggerNode,
+    Victim,
+)
 
 _Result = TypeVar("_Result")
 
@@ -51,6 +62,8 @@ async def inject(
     rng: random.Random,
     active: Collection[InjectedFault] = (),
     trigger_node: NodeId | None = None,
+    *,
+    released: Collection[NodeId] = (),
 ) -> InjectedFault:
     """Inject ``fault``, and return once it is active.
 
@@ -60,8 +73,9 @@ async def inject(
         fault: The fault to inject.
         controls: Those of the system to inject it into; its catalogue must allow the fault.
         rng: Makes the fault's random choices.
-        active: The faults that are already active; see ``Outage.choose``.
+        active: The faults that are already active, oldest first; see ``Outage.choose``.
         trigger_node: The node whose event has fired the fault, if it had a trigger.
+        released: The nodes of the fault that was undone last.
 
     Raises:
         NoTarget: All targets are down already, or hitting them would leave no majority.
@@ -85,6 +99,7 @@ async def inject(
         trigger_node,
         damaged,
         controls.reports_leader,
+        _victims(controls, leader, active, released),
     )
     outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())
     links: frozenset[Link] = frozenset()
@@ -113,6 +128,26 @@ async def inject(
         leader=leader,
         took_effect=merge_evidence(effects).effect,
     )
+
+
+def _victims(
+    controls: Controls,
+    leader: NodeId | None,
+    active: Collection[InjectedFault],
+    released: Collection[NodeId],
+) -> dict[Victim, Collection[NodeId]]:
+    cut_off = Outage.of((other.fault, other.nodes) for other in active).unavailable
+    indexes = {
+        node: index
+        for node, index in controls.nodes.indexes().items()
+        if node != leader and node not in cut_off
+    }
+    lagging = [node for node, index in indexes.items() if index == min(indexes.values())]
+    return {
+        Held(): [*active][-1].nodes if active else (),
+        Released(): released,
+        Lagging(): lagging or released,
+    }
 
 
 def _needs_leader(fault: Fault) -> bool:

@@ -20,6 +20,7 @@ from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.follow_ups import add_follow_up
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.sequences import KINDS_MAX, SequenceSampler
 from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.trigger import BecomesLeader, Trigger
 
@@ -88,7 +89,7 @@ def plan(
         scale: The factor by which the times of a paced plan are multiplied.
         leader_first: True if each kind begins with the template aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
-            plans are sampled and merged.
+            plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
         at_events: True if each fault is followed by one that strikes at an event.
         catalogue: The faults that the system supports.
 
@@ -117,10 +118,21 @@ def plan(
         windows = _sample_windows(rng, until_ns, timing)
         interleaved = _interleave(rng, cycles)
         if is_paced and windows[0][0] == timing.first_ns:  # Else the run is too short to wait in.
+            last_ns = until_ns - int(scale * timing.tail_ns)
+            if at_once > 1 and len(templates) <= KINDS_MAX:
+                steps = SequenceSampler(
+                    rng=rng,
+                    templates=interleaved,
+                    kinds=templates,
+                    nodes=nodes,
+                    catalogue=catalogue,
+                    scale=scale,
+                    at_once=at_once,
+                    at_events=at_events,
+                ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
+                break
             follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
-            steps += _plan_paced(
-                rng, interleaved, until_ns - int(scale * timing.tail_ns), follow_up, scale
-            )
+            steps += _plan_paced(rng, interleaved, last_ns, follow_up, scale)
         elif at_events:
             steps += _fill_with_follow_ups(
                 rng, windows, interleaved, catalogue, until_ns - timing.tail_ns

@@ -26,6 +26,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A fault that begins ``at_ns`` after the run's start and is undone after ``duration_ns``.
 
     With a trigger (``when``), the fault waits for its event from ``at_ns`` on, and begins then.
+    With ``burst``, all idle clients of the nodes that it hits make a call as it begins.
 
     A paced plan gives only the earliest times.  There a fault that ``waits`` begins when the system
     serves again, one that ``holds`` ends when the system has reacted, and all later ones move, too.
@@ -35,6 +36,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
     duration_ns: Nanos
     fault: Fault
     when: Trigger | None = None
+    burst: bool = False
     waits: bool = False
     holds: bool = False
 
@@ -50,7 +52,8 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def describe(self) -> str:
         """Return the fault and its trigger in words: "kill that node when a node is restarted"."""
-        return " ".join(part.describe() for part in (self.fault, self.when) if part is not None)
+        text = " ".join(part.describe() for part in (self.fault, self.when) if part is not None)
+        return f"{text}, with a burst of calls" if self.burst else text
 
 
 class Schedule(Struct, frozen=True, kw_only=True):

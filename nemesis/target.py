@@ -49,6 +49,21 @@ class TriggerNode(Struct, frozen=True, tag_field="role", tag="there"):
     """A target: the node at which the event has happened that the fault waited for."""
 
 
+class Held(Struct, frozen=True, tag_field="role", tag="held"):
+    """A target: a node that the newest of the active faults has hit."""
+
+
+class Released(Struct, frozen=True, tag_field="role", tag="released"):
+    """A target: a node of the fault that was undone last."""
+
+
+class Lagging(Struct, frozen=True, tag_field="role", tag="lagging"):
+    """A target: the follower that is farthest behind, among those that can catch up.
+
+    If the nodes report no indexes, it is the ``Released`` node.
+    """
+
+
 class Role(Struct, frozen=True, tag_field="role", tag="role"):
     """A target: a random node among those to which the system gives the role ``name``."""
 
@@ -69,8 +84,10 @@ class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
 """Roles that depend on which node pulls from which."""
+Victim: TypeAlias = Held | Released | Lagging
+"""Roles that depend on what other faults have done."""
 Target: TypeAlias = (
-    Named | Leader | Follower | AnyNode | Minority | All | TriggerNode | ChainRole | Role
+    Named | Leader | Follower | AnyNode | Minority | All | TriggerNode | Victim | ChainRole | Role
 )
 
 TARGETS_BY_NAME: Final[Mapping[str, Target]] = {
@@ -82,6 +99,9 @@ TARGETS_BY_NAME: Final[Mapping[str, Target]] = {
         Minority(),
         All(),
         TriggerNode(),
+        Held(),
+        Released(),
+        Lagging(),
         Puller(),
         Relay(),
         ChainEnd(),
@@ -128,7 +148,8 @@ def resolve(
 
     Args:
         target: The target to resolve.
-        nodes: The nodes that may be hit, at least one; for a ``Role``, they must all have it.
+        nodes: The nodes that may be hit, at least one; for a ``Role`` or a ``Victim``, they must
+            all be such nodes.
         leader: The node that leads, if that is known.
         rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
@@ -166,6 +187,8 @@ def resolve(
             return ResolvedTarget((rng.choice(nodes),))
         case Role(name=name):
             return ResolvedTarget((rng.choice(nodes),), name)
+        case Held() | Released() | Lagging():
+            return ResolvedTarget((rng.choice(nodes),), str(target.__struct_config__.tag))
         case Minority():
             return _in_order(rng.sample(nodes, max(1, minority_size(len(nodes)))), nodes)
         case All():
@@ -202,6 +225,12 @@ def describe_target(target: Target) -> str:
             return "all nodes"
         case TriggerNode():
             return "that node"
+        case Held():
+            return "the node that another fault holds"
+        case Released():
+            return "the node that was just released"
+        case Lagging():
+            return "the node that is catching up"
         case Puller():
             return "a node that pulls from the leader"
         case Relay():

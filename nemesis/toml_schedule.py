@@ -51,7 +51,7 @@ from hearsay.nemesis.trigger import Trigger
 _TIME_MAX_TEXT: Final = f"{TIME_MAX_NS // SECOND // 3600} hours"
 _TOP_LEVEL_KEYS: Final = ("fault", "heal_at")
 _TARGET_KEYS: Final = frozenset({"target", "source", "dest"})
-_STEP_KEYS: Final = ("kind", "at", "when", "lasts", "every", "times")
+_STEP_KEYS: Final = ("kind", "at", "when", "lasts", "every", "times", "burst")
 
 
 def read(
@@ -104,6 +104,8 @@ def write(schedule: Schedule) -> str:
             fields["kind"] = fields.pop("name")
         if step.when is not None:
             fields["when"] = _fields(step.when)
+        if step.burst:
+            fields["burst"] = True
         lines += ["", f"[[fault]]  # {' '.join(step.describe().split())}", *_assignments(fields)]
     return "\n".join(lines) + "\n"
 
@@ -171,8 +173,14 @@ class _FaultTable:
             raise self._error(
                 "times", f"{times} is too many; a schedule may have at most {STEPS_MAX:,} faults"
             )
+        if not isinstance(burst := self._table.get("burst", False), bool):
+            raise self._error("burst", f"{burst!r} is neither true nor false")
         step = TimedFault(
-            at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=self._fault(), when=when
+            at_ns=Nanos(at_ns),
+            duration_ns=Nanos(duration_ns),
+            fault=self._fault(),
+            when=when,
+            burst=burst,
         )
         if step.end_ns + (times - 1) * period_ns > TIME_MAX_NS:
             raise self._error(

@@ -56,6 +56,9 @@ class FakeSystem:
     async def sources(self) -> dict[NodeId, NodeId]:
         return {}
 
+    def indexes(self) -> dict[NodeId, int]:
+        return {}
+
     def damaged_nodes(self) -> None: ...
 
     def expect_silence(self, node: NodeId) -> None: ...

@@ -15,11 +15,13 @@ from hearsay.campaign.sampling import (
     AT_EVENTS,
     AT_ONCE,
     CLIENTS,
+    CONCURRENCY,
     DEFAULT,
     FAULTS,
     KEYS,
     LONG_TIMEOUT_MS,
     MACHINE_PREFIX,
+    MANY_CLIENTS,
     NO_FAULTS,
     NODES,
     RATE,
@@ -239,10 +241,12 @@ class _ChoicesBuilder:
         if any(word in guarantee for word in _STICKY_GUARANTEES):
             self._excluded[f"{guarantee} holds only at one node"].append("roaming clients")
             routings = []
+        # Such programs are exercises, not databases; a flood would only starve them.
+        is_exercise = entry is not None and entry.has_one_workload
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
-            # Such programs are exercises, not databases; a flood would only starve them.
-            RATE: _RATES_HZ[:1] if entry is not None and entry.has_one_workload else _RATES_HZ,
+            RATE: _RATES_HZ[:1] if is_exercise else _RATES_HZ,
+            CONCURRENCY: () if is_exercise or self._fault_pool else (DEFAULT, MANY_CLIENTS),
             CLIENTS: tuple(routings),
         }
 

@@ -112,7 +112,7 @@ def _covered_values(choices: Choices, task: Task, result: TaskResult) -> Iterato
         yield WORKLOAD, choices.fixed[WORKLOAD]
     named = task.sampled[FAULTS].split(",") if FAULTS in task.sampled else []
     usual = (it for it in choices.kinds if without_variant(it) in named and is_default_variant(it))
-    for kind in (*named, *usual):
+    for kind in (*map(choices.listed_as, named), *usual):
         if kind == NO_FAULTS or not frozenset(result.effective).isdisjoint(choices.kinds[kind]):
             yield FAULTS, kind
             if is_default_variant(kind):

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from statistics import median_high
 from typing import Final
 
+from hearsay.campaign.sampling import LONG_TIMEOUT_MS
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.driver.pacing import WAIT_MAX_NS
@@ -19,6 +20,9 @@ from hearsay.system_under_test.system import knows_leader
 FAILOVERS_PER_RUN: Final = 3
 """A run whose length is open lasts as long as this many failovers."""
 _DEFAULT_WAIT_S: Final = WAIT_MAX_NS / 1e9
+_WAIT_FAILOVERS: Final = 7
+_WAIT_MIN_S: Final = 2
+"""A fast system is given the time of so many failovers, and its faults shrink in proportion."""
 
 
 def durations_for(
@@ -47,11 +51,20 @@ def durations_for(
     durations: dict[str, float] = {}
     if wait_s > _DEFAULT_WAIT_S and not options.failover_time_s:
         durations["failover_time_s"] = float(math.ceil(wait_s))
+    elif task.is_random and slowest_s and None not in measured_s and _may_speed_up(options):
+        fast_s = max(_WAIT_MIN_S, math.ceil(_WAIT_FAILOVERS * slowest_s))
+        durations |= {"failover_time_s": float(fast_s)} if fast_s < _DEFAULT_WAIT_S else {}
     if may_lengthen and FAILOVERS_PER_RUN * slowest_s > options.time_s:
         # A run without room for one failover is of no use, and so had better not fit.
         time_s = max(min(FAILOVERS_PER_RUN * slowest_s, available_s / 2), slowest_s, options.time_s)
         durations["time_s"] = float(math.ceil(time_s))
     return durations
+
+
+def _may_speed_up(options: RunOptions) -> bool:
+    """Return False for runs that are after what a node answers when a long fault is over."""
+    waits_long = options.operation_timeout_ms >= LONG_TIMEOUT_MS and (options.at_once or 1) == 1
+    return not (waits_long or options.failover_time_s)
 
 
 def _failover_s(attempts: Sequence[FailoverAttempt], wait_max_s: float) -> float | None:

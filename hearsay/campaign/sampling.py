@@ -34,6 +34,7 @@ NODES = "nodes"
 TIME = "time"
 TIMEOUT = "timeout"
 RATE = "rate"
+CONCURRENCY = "concurrency"
 AT_ONCE = "at_once"
 AT_EVENTS = "at_events"
 CLIENTS = "clients"
@@ -47,6 +48,8 @@ DEFAULT: Final = "(default)"
 NO_FAULTS: Final = "none"
 LONG_TIMEOUT_MS: Final = FaultTiming().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
+MANY_CLIENTS: Final = "90"
+"""With so many clients, dozens are idle and ready for a burst.  Servers often allow only 100."""
 
 _RUN_DURATIONS_S: Final = (18, 18, 26, 18, 26, 45)
 """The lengths of a mix's runs, in turn; ``run_durations`` lengthens them for a slow system."""
@@ -79,6 +82,11 @@ class Choices(Struct, frozen=True, kw_only=True):
     shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
 
+    def listed_as(self, name: str) -> str:
+        """Return the kind of the variant ``name`` if ``kinds`` has it only there; else ``name``."""
+        kind = without_variant(name)
+        return kind if name not in self.kinds and name in self.kinds.get(kind, ()) else name
+
 
 @dataclass(frozen=True, slots=True)
 class _FaultMix:
@@ -91,6 +99,12 @@ class _FaultMix:
             least tried.
         is_single: True if it has nothing but the least tried variant.  One fault then hits the
             same node again and again.
+        is_short: True if its runs last half as long.  A node that is stuck shows only at the end
+            of a run, unless later writes have freed it.
+        skips: The turns that it leaves out at first.  A mix for rare bugs needs many runs, but
+            must not delay those that find the common ones.
+        keys: The number of keys in use, if not the usual one.  Few make calls conflict, and a
+            burst needs many, since workloads limit the calls in flight on each.
         always: Values that all its runs have; the other values of these options vary.
         preferred: Values that its first run has, and then every other one.
     """
@@ -100,6 +114,9 @@ class _FaultMix:
     custom_count: int = 0
     extra: int = 0
     is_single: bool = False
+    is_short: bool = False
+    skips: int = 0
+    keys: int = 0
     always: Mapping[str, str] = field(default_factory=dict)
     preferred: Mapping[str, str] = field(default_factory=dict)
 
@@ -109,7 +126,11 @@ _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
 _LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
-_FAULT_FREE: Final = _FaultMix(6, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"})
+_BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, CONCURRENCY: MANY_CLIENTS}
+_ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100"}
+_FAULT_FREE: Final = _FaultMix(
+    6, is_short=True, keys=2, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"}
+)
 _FAULT_MIXES: Final = (
     _FaultMix(9, ("partition",), always=_SERIAL, preferred=_LONG_TIMEOUT),
     _FaultMix(7, ("power",), always=_SERIAL, preferred=_SINGLE_NODE),
@@ -119,7 +140,9 @@ _FAULT_MIXES: Final = (
     _FaultMix(5.4, ("kill",), always=_AT_EVENTS),
     _FaultMix(5.2, ("crash",), always=_SERIAL, preferred=_SINGLE_NODE),
     _FaultMix(5.1, ("clock:skew", "clock"), always=_SERIAL),
-    _FaultMix(5, ("partition", "kill"), custom_count=2, always=_OVERLAPPING),
+    _FaultMix(5.5, ("membership",), custom_count=3, always=_SERIAL),
+    _FaultMix(4.9, ("partition",), custom_count=2, always=_OVERLAPPING),
+    _FaultMix(4.2, ("kill",), custom_count=2, always=_OVERLAPPING),
     _FaultMix(
         4.8, ("partition", "partition:flapping"), always=_OVERLAPPING, preferred=_LONG_TIMEOUT
     ),
@@ -131,6 +154,10 @@ _FAULT_MIXES: Final = (
     _FaultMix(3, ("power", "kill"), preferred={**_OVERLAPPING, **_SINGLE_NODE}),
     _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
     _FaultMix(2.5, extra=1, always=_SERIAL),
+    _FaultMix(24, ("partition:isolate",), skips=2, is_short=True, keys=15, always=_BURSTS),
+    _FaultMix(16, ("membership:transfer", "partition"), skips=1, always=_OVERLAPPING),
+    _FaultMix(22, ("kill:all", "kill"), skips=2, always=_ROTATING),
+    _FaultMix(8, ("partition:slow", "pause", "membership:transfer"), skips=1, always=_BURSTS),
 )
 
 
@@ -186,7 +213,7 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
             lists["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
             scalars[name] = text
-        elif (name, text) not in _SERIAL.items():
+        elif (name, text) not in _SERIAL.items() and text != DEFAULT:
             scalars[name] = True if name == AT_EVENTS else int(text)
     if fault_time := fixed.get("fault_time"):
         needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
@@ -221,20 +248,23 @@ class _Sampler:
 
     def _is_possible(self, mix: _FaultMix) -> bool:
         kinds = self._choices.kinds
-        if mix.custom_count or mix.extra:
-            return bool(self._custom_kinds if mix.custom_count else kinds)
-        return not mix.kinds or mix.kinds[0] in kinds
+        if mix.custom_count:  # Changes of membership are operations of the system's own, too.
+            return bool(self._custom_kinds) or "membership" in kinds.keys() & mix.kinds
+        if mix.extra:
+            return bool(kinds)
+        return not mix.kinds or self._choices.listed_as(mix.kinds[0]) in kinds
 
     def next_run(self) -> dict[str, str]:
         mixes, values = self._mixes, self._choices.values
         # Sainte-Laguë apportionment: the mixes get runs in proportion to their weights.
         number = min(
-            range(len(mixes)), key=lambda n: (1 + 2 * self._mix_counts[n]) / mixes[n].weight
+            range(len(mixes)),
+            key=lambda n: (1 + 2 * (self._mix_counts[n] + mixes[n].skips)) / mixes[n].weight,
         )
         mix, turn = mixes[number], self._mix_counts[number]
         self._mix_counts[number] += 1
         kinds = self._choose_kinds(mix)
-        chosen = [(FAULTS, kind) for kind in kinds or [NO_FAULTS]]
+        chosen = [(FAULTS, self._choices.listed_as(kind)) for kind in kinds or [NO_FAULTS]]
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
             chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
         preferred = {**({} if turn % 2 else mix.preferred), **mix.always}
@@ -244,10 +274,10 @@ class _Sampler:
             chosen.append((name, sampled[name]))
         self._value_counts.update(chosen)
         self._pair_counts.update(permutations(chosen, 2))
-        time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] // (2 if mix is _FAULT_FREE else 1)
+        time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] // (2 if mix.is_short else 1)
         sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
-        if mix is _FAULT_FREE and dict(chosen)[WORKLOAD] in self._choices.contended:
-            sampled[KEYS] = "2"
+        if mix.keys and dict(chosen)[WORKLOAD] in self._choices.contended:
+            sampled[KEYS] = str(mix.keys)
         return sampled
 
     def _choose_kinds(self, mix: _FaultMix) -> list[str]:
@@ -259,7 +289,7 @@ class _Sampler:
             )
             self._single_counts[single] += 1
             return [single]
-        kinds = [kind for kind in mix.kinds if kind in known]
+        kinds = [kind for kind in mix.kinds if self._choices.listed_as(kind) in known]
         kinds += self._least_tried(self._custom_kinds, mix.custom_count)
         if self._choices.has_pool:  # In a short run, a kind seldom gets past its first variant.
             others = variants
@@ -302,5 +332,5 @@ class _Sampler:
 def _rarity(name: str, rank: int) -> float:
     """Return how many times less often a value is tried than the first one of its option."""
     # Workloads are many, and each sees other anomalies.  Other sizes and rates cost more.
-    exponent = {WORKLOAD: 0.7, TIMEOUT: 0.3, NODES: 1.7, RATE: 1.5}.get(name, 1.2)
+    exponent = {WORKLOAD: 0.7, TIMEOUT: 0.3, NODES: 1.7, RATE: 1.5, CONCURRENCY: 3.5}.get(name, 1.2)
     return float((rank + 1) ** exponent)

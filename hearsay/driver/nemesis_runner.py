@@ -8,6 +8,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import replace
 from typing import Final, TypeAlias, assert_never
 
+from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
@@ -16,6 +17,7 @@ from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError, NoTarget
 from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.faults.process import StopFault
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
 from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.processes.errors import LiveError, ProcessControlError, ProcessFailed
@@ -58,6 +60,7 @@ class NemesisRunner:
         self._apply_effects = apply_effects
         self._timeout = timeout
         self._injected: dict[int, InjectedFault] = {}
+        self._released: tuple[NodeId, ...] = ()
 
     async def execute(self, step: Inject | Undo | HealCluster) -> None:
         """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
@@ -84,12 +87,15 @@ class NemesisRunner:
                 assert_never(step)
 
     async def _inject(self, number: int) -> None:
-        fault = self._schedule.steps[number].fault
+        step = self._schedule.steps[number]
+        fault = step.fault
         active = self._injected.values()
         trigger_node = self._driver.trigger_node(number)
         try:
             async with self._timeout():
-                injected = await inject(fault, self._controls, self._rng, active, trigger_node)
+                injected = await inject(
+                    fault, self._controls, self._rng, active, trigger_node, released=self._released
+                )
         except NoTarget as no_target:
             self._apply_effects(
                 self._driver.record_miss(number, f"left out: {no_target}", self._now())
@@ -113,7 +119,7 @@ class NemesisRunner:
                 cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
                 leader=injected.leader,
             )
-            self._apply_effects(self._driver.record_injection(began))
+            self._apply_effects(self._driver.record_injection(began, burst=step.burst))
 
     async def _undo(self, number: int) -> None:
         """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
@@ -133,7 +139,10 @@ class NemesisRunner:
                 )
             )
         else:
-            del self._injected[number]
+            undone = self._injected.pop(number)
+            # An operation such as a transfer has never held its node.
+            if self._schedule.steps[number].duration_ns or isinstance(undone.fault, StopFault):
+                self._released = undone.nodes
             self._apply_effects(
                 self._driver.record_undo(number, result.description, self._now(), result.effect)
             )

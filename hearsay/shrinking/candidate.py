@@ -22,7 +22,7 @@ from hearsay.nemesis.faults.network import (
 )
 from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target
+from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target, Victim
 from hearsay.shrinking.simplification import (
     as_kill,
     pin_targets,
@@ -208,6 +208,7 @@ def _refinements(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
             simpler[Reduction("lasts", (index, half_ns))] = structs.replace(
                 step, duration_ns=half_ns
             )
+        simpler[Reduction("burst", (index,))] = structs.replace(step, burst=False)
         for reduction, changed in simpler.items():
             yield reduction, _with_step(failed, index, changed)
 
@@ -283,7 +284,7 @@ def _has_random_target(fault: Fault, began: FaultBegan) -> bool:
         case Follower():
             return began.leader is None
         case target:
-            return isinstance(target, AnyNode | Minority)
+            return isinstance(target, AnyNode | Minority | Victim)
 
 
 def _hits_all(fault: Fault) -> bool:

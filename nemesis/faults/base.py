@@ -22,6 +22,8 @@ from hearsay.nemesis.target import (
     ResolvedTarget,
     Role,
     Target,
+    Victim,
+    describe_target,
     resolve,
 )
 
@@ -36,7 +38,8 @@ class ClusterView:
     ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
     nodes. ``rng`` is the random generator for the fault's choices. ``trigger_node`` is the node
     whose event has fired the fault, if it had a trigger. ``damaged`` is the answer of
-    ``DiskControl.damaged_nodes``.  For ``reports_leader`` see ``Controls``.
+    ``DiskControl.damaged_nodes``.  For ``reports_leader`` see ``Controls``.  ``victims`` has the
+    nodes that each of those targets may stand for.
     """
 
     nodes: tuple[NodeId, ...]
@@ -47,6 +50,7 @@ class ClusterView:
     trigger_node: NodeId | None = None
     damaged: Collection[NodeId] | None = None
     reports_leader: bool = True
+    victims: Mapping[Victim, Collection[NodeId]] = field(default_factory=dict)
 
     def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
         """Return the nodes that ``target`` stands for now, among ``candidates`` (default: all)."""
@@ -59,6 +63,10 @@ class ClusterView:
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:
                 raise NoTarget(f"no {target.name} is left to hit")
+        if isinstance(target, Victim):
+            nodes = [node for node in nodes if node in self.victims.get(target, ())]
+            if not nodes:
+                raise NoTarget(f"{describe_target(target)} does not exist, or is out of action")
         return resolve(
             target, nodes, self.leader, self.rng, self.sources, trigger_node=self.trigger_node
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
+from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.cluster.poll import StatusPoll
@@ -38,6 +39,11 @@ class LagTracker:
             if known is None or known.value != value:
                 positions[poll.node] = _Position(value, poll.answered)
                 self._highest[name] = max(self._highest[name], value)
+
+    def indexes(self) -> dict[NodeId, int]:
+        """Return the latest applied index of each node, or else its commit index."""
+        by_field = self._positions.values()
+        return {NodeId(node): it.value for field in by_field for node, it in field.items()}
 
     def record_healing(self) -> None:
         """Fix the goals.  Later entries do not count: followers may learn of them only later."""

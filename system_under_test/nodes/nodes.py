@@ -277,6 +277,9 @@ class Nodes:
     async def sources(self) -> Mapping[NodeId, NodeId]:
         return await self.guarded.sources(self.all)
 
+    def indexes(self) -> Mapping[NodeId, int]:
+        return self._polling.lag.indexes()
+
     async def not_ready_reason(self, node: NodeId) -> str | None:
         """Return why ``node`` is not ready for calls; ``None`` if it is."""
         if not overrides(self.guarded.system, "ready"):

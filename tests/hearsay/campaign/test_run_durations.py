@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.base.errors import BadOption
-from hearsay.base.units import SECOND
+from hearsay.base.units import MS, SECOND
 from hearsay.campaign.run_durations import durations_for
 from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.campaign.task import Task
@@ -41,6 +41,26 @@ def test_runs_are_sized_by_the_failovers_of_their_failure_modes(
     ]
     assert durations_for(task, attempts, seconds_left=300, may_lengthen=True) == sizes
     assert "time_s" not in durations_for(task, attempts, seconds_left=300, may_lengthen=False)
+
+
+@pytest.mark.parametrize(
+    ("failover_ms", "given", "wait_s"),
+    [
+        (100, {}, 2),
+        (700, {}, 5),
+        (2_000, {}, None),
+        (100, {"failover_time_s": 9}, None),
+        (100, {"operation_timeout_ms": 8_000}, None),
+    ],
+)
+def test_a_fast_system_gets_its_faults_faster(
+    failover_ms: int, given: dict[str, int], wait_s: int | None
+) -> None:
+    options = {"faults": ("kill",), **given}
+    task = Task(number=0, live=True, seed=0, given_options=options, choices_index=0)
+    seen = [FailoverAttempt(kind="kill", has_failed_over=True, duration_ns=failover_ms * MS)]
+    sizes = durations_for(task, seen, seconds_left=300, may_lengthen=True)
+    assert sizes.get("failover_time_s") == wait_s
 
 
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])

@@ -19,11 +19,12 @@ from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker
 from hearsay.histories.call import Call, Failed, Outcome, Read, Write
-from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
 from hearsay.planning.driver_setup import actual_schedule, fault_times
-from hearsay.workloads.generators.base import Calls, Repeat, once
+from hearsay.workloads.generators.base import Calls, Repeat, Stagger, once
+from hearsay.workloads.generators.rng import RngState
 from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
 
 NODES = tuple(map(NodeId, ("n0", "n1", "n2")))
@@ -38,6 +39,7 @@ class Cluster(Run):
     victims: tuple[str, ...] = ()
     reports_leader: bool = True
     leader: str = "n0"
+    burst: bool = False
 
     def answer(self, _: ProcessId, call: Call, __: Nanos) -> Iterable[tuple[int, Outcome]]:
         yield CALL_NS, answer(call) if self.leader else Failed("no leader")
@@ -60,7 +62,7 @@ class Cluster(Run):
                 detail="",
                 leader=known or None,
             )
-            effects = self.driver.record_injection(began)
+            effects = self.driver.record_injection(began, burst=self.burst)
             if old in nodes:
                 self.lead("")
                 self.at(self.now + self.election, lambda: self.lead(f"n{(int(old[1]) + 1) % 3}"))
@@ -234,3 +236,29 @@ def test_the_times_that_were_used_make_the_same_faults_again(
     )
     assert one.keys() == other.keys()
     assert all(abs(one[number].time - other[number].time) < 10 * MS for number in one)
+
+
+@pytest.mark.parametrize(("hangs_s", "goes_on"), [(40, True), (999, False)])
+def test_no_fault_begins_while_a_system_without_faults_answers_nothing(
+    hangs_s: int, *, goes_on: bool
+) -> None:
+    run = cluster(dense(), time_limit=60 * SECOND)
+    run.election = hangs_s * SECOND
+    run.run()
+    _, *later = run.times(Inject)
+    assert all(time > hangs_s * SECOND for time in later)
+    assert bool(later) == goes_on
+
+
+@pytest.mark.parametrize(("burst", "callers"), [(True, {1, 4, 7}), (False, set())])
+def test_a_burst_comes_from_all_clients_of_the_node_that_is_hit(
+    callers: set[int], *, burst: bool
+) -> None:
+    options = replace(some_options(time_limit=3 * SECOND), concurrency=9, node_count=3)
+    seldom = Stagger(Nanos(3_600 * SECOND), RngState(1), Repeat(once(Read("k"))))
+    driver = Driver(options, seldom, final_reads, dense(holds=False)[:1])
+    run = Cluster(driver, lambda *_: (), victims=("n1",), burst=burst)
+    run.client = run.answer
+    run.run()
+    calls = [it for it in run.events if isinstance(it, Invoked) and SECOND <= it.time < 2 * SECOND]
+    assert sorted(it.process for it in calls) == sorted(callers)
