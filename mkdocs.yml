@@ -74,6 +74,7 @@ nav:
       - Databases:
           - Overview: databases/index.md
           - databases/etcd.md
+          - databases/hashicorp_raft.md
           - databases/mariadb.md
           - databases/galera.md
           - databases/mongodb.md

@@ -1,4 +1,4 @@
-"""Measure how long a plain campaign needs to find the bugs of the track record.
+"""Measure how long a plain campaign needs to find bugs of the track record, or planted ones.
 
 A campaign gets only the system and its settings.  The processor time is that of the whole
 computer, so nothing else may run.
@@ -13,31 +13,56 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, NamedTuple
 
 import typer
 
 from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.runs.limits import parse_seeds
+from hearsay.runs.system_table import BUILT_IN
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.commands import command
 from tests.databases import record
 from tests.databases.measure import pages
-from tests.databases.record import Finding, Search
+from tests.databases.record import Search
 from tests.databases.servers import environment_for
 from tests.databases.trial import first_shown, new_store
 from tests.processes import ROOT
 
-BUGS: Final = (
+EASY_BUGS: Final = (
     *("pysyncobj-stale-commit", "etcd-early-ack", "etcd-lease-clock"),
-    *("nats-power-loss", "nats-diverged", "zookeeper-epoch"),
+    *("nats-power-loss", "nats-diverged"),
 )
+HARD_BUGS: Final = (
+    *("hashicorp-transfer", "hashicorp-snapshots", "zookeeper-epoch", "etcd-read-index"),
+)
+"""These need several things to coincide.  A hand-written schedule has reached each of them."""
 
 
-def search(finding: Finding, seed: int, budget_s: int, more: str) -> tuple[Search, float, Path]:
-    """Run a campaign until it shows ``finding``; also return the CPU seconds, and its store."""
-    environment, store = environment_for(finding.server), new_store(f"{finding.name}-{seed}")
-    typed = shlex.split(f"campaign {finding.campaign} --seed {seed} --budget {budget_s} {more}")
+class Bug(NamedTuple):
+    """What a campaign is given, and how its find is recognized; see ``Finding``."""
+
+    name: str
+    campaign: str
+    server: str = ""
+    found: str = "invalid"
+    under: tuple[str, ...] = ()
+
+
+def bugs_named(name: str) -> list[Bug]:
+    """Return a planted bug, or the findings with this name or system."""
+    if name in CATALOGUE:
+        return [Bug(name, f"--system {BUILT_IN} --bug {name}")]
+    if not (findings := [it for it in record.read().findings([name]) if it.campaign]):
+        raise typer.BadParameter(f"{name!r} is no planted bug, and no finding with a campaign")
+    return [Bug(it.name, it.campaign, it.server, it.found, it.under) for it in findings]
+
+
+def search(bug: Bug, seed: int, budget_s: int, more: str) -> tuple[Search, float, Path]:
+    """Run a campaign until it shows ``bug``; also return the CPU seconds, and its store."""
+    environment, store = environment_for(bug.server), new_store(f"{bug.name}-{seed}")
+    typed = shlex.split(f"campaign {bug.campaign} --seed {seed} --budget {budget_s} {more}")
     began, idle, is_found = monotonic_seconds(), idle_seconds(), False
     with (
         (store / "output.txt").open("wb") as output,
@@ -52,7 +77,7 @@ def search(finding: Finding, seed: int, budget_s: int, more: str) -> tuple[Searc
         while not is_found and process.returncode is None:
             with suppress(subprocess.TimeoutExpired):
                 process.wait(1)
-            shown = (first_shown(finding.found, store, finding.under, it) for it in _runs(store))
+            shown = (first_shown(bug.found, store, bug.under, it) for it in _runs(store))
             is_found = any(it is not None for it in shown)
         seconds = monotonic_seconds() - began
         cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
@@ -68,25 +93,27 @@ def _runs(store: Path) -> Iterator[str]:
 
 
 def main(
-    names: Annotated[list[str] | None, typer.Argument(help="Findings or systems.")] = None,
+    names: Annotated[list[str] | None, typer.Argument(help="Bugs or systems.")] = None,
     *,
     seeds: str = "101..103",
-    budget: Annotated[int, typer.Option(help="The seconds of each campaign.")] = 180,
+    hard: Annotated[bool, typer.Option(help="Take the hard bugs, and ten minutes.")] = False,
+    budget: Annotated[int | None, typer.Option(help="The seconds of each campaign.")] = None,
     more: Annotated[str, typer.Option(help="More options for each campaign.")] = "",
     write: Annotated[bool, typer.Option(help="Put the medians into the track record.")] = False,
 ) -> None:
     print(f"{'bug':24} seed  found  wall s  CPU s  store")
-    for finding in record.read().findings(names or [*BUGS]):
+    chosen = names or (HARD_BUGS if hard else EASY_BUGS)
+    for bug in [bug for name in chosen for bug in bugs_named(name)]:
         results = []
-        for seed in parse_seeds(seeds) if finding.campaign else ():
-            result, cpu_s, store = search(finding, seed, budget, more)
+        for seed in parse_seeds(seeds):
+            result, cpu_s, store = search(bug, seed, budget or (600 if hard else 180), more)
             found = "yes" if result.is_found else "no"
-            row = f"{finding.name:24} {seed:4}  {found:5}  {result.seconds:6}  {cpu_s:5.0f}"
+            row = f"{bug.name:24} {seed:4}  {found:5}  {result.seconds:6}  {cpu_s:5.0f}"
             print(f"{row}  {store}", flush=True)
             results.append((not result.is_found, result.seconds))
-        if write and results:
+        if write and bug.server:
             is_missed, seconds = sorted(results)[len(results) // 2]
-            record.write(finding.name, Search(is_found=not is_missed, seconds=seconds))
+            record.write(bug.name, Search(is_found=not is_missed, seconds=seconds))
             pages()
 
 

@@ -141,6 +141,7 @@ jobs:
           - etcd
           - etcd_lease etcd_lock
           - galera
+          - hashicorp_raft
           - maelstrom over_udp
           - mariadb
           - mongodb

@@ -106,7 +106,7 @@ def _details(record: Record, finding: Finding) -> Iterator[str]:
 
 def _origin(server: Server) -> str:
     sources = {
-        "Debian 12": " ".join(server.debian),
+        "Debian 13" if server.go else "Debian 12": " ".join(server.debian),
         "conda-forge": server.conda,
         "PyPI": server.pypi,
     }

@@ -31,12 +31,16 @@ class _Entry(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Server(_Entry, frozen=True, kw_only=True):
-    """A version of a system, and the packages of Debian, conda-forge or PyPI that have it."""
+    """A version of a system, and the packages of Debian, conda-forge or PyPI that have it.
+
+    ``go`` is a folder with a ``main.go``, which is built against the packages of Debian.
+    """
 
     name: str
     debian: tuple[str, ...] = ()
     conda: str = ""
     pypi: str = ""
+    go: str = ""
 
 
 class Finding(_Entry, frozen=True, kw_only=True):

@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Final
 
 from tests.databases import record
+from tests.processes import ROOT
 
 CACHE: Final = Path(os.environ.get("HEARSAY_SERVERS", f"/var/tmp/hearsay-servers-{os.getuid()}"))  # noqa: S108  Servers that refuse to be root cannot read root's home.
-"""Has a directory for each server from conda-forge or PyPI, named by its key."""
+"""Has a directory for each server that Debian does not install, named by its key."""
 
 _INSTALLING: Final = threading.Lock()
 
@@ -30,6 +31,10 @@ def environment_for(key: str) -> dict[str, str]:
     with _INSTALLING:
         if server.debian:
             _install_debian(*server.debian)
+        if server.go:
+            build = ("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", "go", "build", "-o")
+            _run(*build, str(home / key), str(ROOT / server.go / "main.go"))
+            first["PATH"] = home
         if server.conda:
             _install(home, "micromamba", "create", "-y", "-c", "conda-forge", server.conda, "-p")
             first["PATH"] = home / "bin"

@@ -1,0 +1,201 @@
+// A store of registers on hashicorp/raft. Each request and each answer is a line of JSON.
+// hashicorp_raft.py says how to build it.
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"hash/crc32"
+	"io"
+	"log"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb"
+)
+
+type request struct {
+	Op, Key, Node   string
+	Value, Expected any
+}
+
+type answer map[string]any
+
+// store is the state machine. Digest covers every command up to Index.
+type store struct {
+	mutex  sync.Mutex
+	Values map[string]any
+	Index  uint64
+	Digest uint32
+}
+
+// Apply returns the value that the register had before.
+func (s *store) Apply(entry *raft.Log) any {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	var command request
+	check(json.Unmarshal(entry.Data, &command))
+	s.Index, s.Digest = entry.Index, crc32.Update(s.Digest, crc32.IEEETable, entry.Data)
+	old := s.Values[command.Key]
+	if command.Op == "write" || command.Op == "cas" && old == command.Expected {
+		s.Values[command.Key] = command.Value
+	}
+	return old
+}
+
+func (s *store) Snapshot() (raft.FSMSnapshot, error) {
+	data, err := json.Marshal(s)
+	return snapshot(data), err
+}
+
+func (s *store) Restore(source io.ReadCloser) error {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.Values = nil // Decode would add to the old map.
+	return json.NewDecoder(source).Decode(s)
+}
+
+type snapshot []byte
+
+func (s snapshot) Persist(sink raft.SnapshotSink) error {
+	if _, err := sink.Write(s); err != nil {
+		return err
+	}
+	return sink.Close()
+}
+
+func (snapshot) Release() {}
+
+// peers has the addresses at which this node reaches the others; each node has its own.
+type peers map[raft.ServerID]raft.ServerAddress
+
+func (p peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) { return p[id], nil }
+
+func handle(node *raft.Raft, state *store, command request) answer {
+	switch command.Op {
+	case "status":
+		return status(node, state)
+	case "read":
+		return read(node, state, command.Key)
+	case "transfer":
+		id := raft.ServerID(command.Node)
+		return failure(node.LeadershipTransferToServer(id, raft.ServerAddress(id)).Error())
+	}
+	future := node.Apply(must(json.Marshal(command)), 0)
+	if err := future.Error(); err != nil {
+		return failure(err)
+	}
+	return answer{"value": future.Response()}
+}
+
+// barrierTerm is a term in which this node has led, and has applied all entries of earlier terms.
+var barrierTerm atomic.Value
+
+// read answers without a log entry, once a majority has confirmed that this node still leads.
+func read(node *raft.Raft, state *store, key string) answer {
+	term := node.Stats()["term"]
+	if barrierTerm.Load() != term {
+		if err := node.Barrier(0).Error(); err != nil {
+			return failure(err)
+		}
+		barrierTerm.Store(term)
+	}
+	if node.VerifyLeader().Error() != nil || node.Stats()["term"] != term {
+		return failure(raft.ErrNotLeader)
+	}
+	state.mutex.Lock()
+	defer state.mutex.Unlock()
+	return answer{"value": state.Values[key]}
+}
+
+func failure(err error) answer {
+	switch err {
+	case nil:
+		return answer{}
+	case raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress:
+		return answer{"refused": err.Error()}
+	}
+	return answer{"error": err.Error()}
+}
+
+func status(node *raft.Raft, state *store) answer {
+	stats, role := node.Stats(), node.State()
+	if node.Stats()["term"] != stats["term"] {
+		return answer{"refused": "the term has changed meanwhile"}
+	}
+	state.mutex.Lock()
+	defer state.mutex.Unlock()
+	return answer{
+		"term":          json.Number(stats["term"]),
+		"role":          role.String(),
+		"commit_index":  json.Number(stats["commit_index"]),
+		"applied_index": state.Index,
+		"digest":        state.Digest,
+	}
+}
+
+func serve(node *raft.Raft, state *store, connection net.Conn) {
+	defer connection.Close()
+	requests, answers := json.NewDecoder(connection), json.NewEncoder(connection)
+	for {
+		var command request
+		if requests.Decode(&command) != nil || answers.Encode(handle(node, state, command)) != nil {
+			return
+		}
+	}
+}
+
+func main() {
+	config := raft.DefaultConfig()
+	name := flag.String("name", "", "this node's name; the arguments are NAME=ADDRESS of all nodes")
+	clientAddress := flag.String("client", "", "where to listen for clients")
+	peerAddress := flag.String("peer", "", "where to listen for other nodes")
+	timeout := flag.Duration("election", time.Second, "the election time-out")
+	entries := flag.Uint64("snapshot", 8192, "the entries between snapshots, and kept after one")
+	flag.Parse()
+	config.LocalID, config.LogLevel = raft.ServerID(*name), "info"
+	config.HeartbeatTimeout, config.ElectionTimeout = *timeout, *timeout
+	config.LeaderLeaseTimeout, config.SnapshotInterval = *timeout, *timeout
+	config.SnapshotThreshold, config.TrailingLogs = *entries, *entries
+
+	addresses := peers{}
+	var members raft.Configuration
+	for _, argument := range flag.Args() {
+		member, address, _ := strings.Cut(argument, "=")
+		id := raft.ServerID(member)
+		addresses[id] = raft.ServerAddress(address)
+		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
+	}
+	transport := must(raft.NewTCPTransportWithConfig(*peerAddress, nil, &raft.NetworkTransportConfig{
+		ServerAddressProvider: addresses, MaxPool: 3, Timeout: 10 * *timeout,
+	}))
+
+	disk := must(raftboltdb.NewBoltStore("raft.db"))
+	snapshots := must(raft.NewFileSnapshotStore(".", 2, os.Stderr))
+	if !must(raft.HasExistingState(disk, disk, snapshots)) {
+		check(raft.BootstrapCluster(config, disk, disk, snapshots, transport, members))
+	}
+	state := &store{Values: map[string]any{}}
+	node := must(raft.NewRaft(config, state, disk, disk, snapshots, transport))
+
+	listener := must(net.Listen("tcp", *clientAddress))
+	for {
+		go serve(node, state, must(listener.Accept()))
+	}
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
