@@ -48,6 +48,7 @@ _REPLICATION: Final = {
 _LIVENESS: Final = {
     "unexpected death": "a node must run until a fault or an operator ends it",
     "log alarm": "a node must not log a line that matches Logs.alarms",
+    "failed assertion": "a node must not violate an assertion in its own code",
     "never settles": "once every fault is healed, one node must lead and all nodes must agree",
     "never recovers": "once every fault is healed, the system must serve as it did before",
     "forgets": "a node that restarts must still have what it had written",

@@ -38,6 +38,8 @@ class Impact(Struct, frozen=True, kw_only=True):
         stall_ns: The longest stall of all calls.
         read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
         exercised: The answer of ``Inspector.exercised``.
+        assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
+            evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
     """
 
     faults: int = 0
@@ -51,6 +53,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     read_stall_ns: int = 0
     change_stall_ns: int = 0
     exercised: dict[str, int] = {}
+    assertions: dict[str, bool] = {}
 
     def __add__(self, other: Impact) -> Impact:
         return Impact(
@@ -67,6 +70,10 @@ class Impact(Struct, frozen=True, kw_only=True):
             exercised={
                 name: self.exercised.get(name, 0) + other.exercised.get(name, 0)
                 for name in self.exercised | other.exercised
+            },
+            assertions={
+                name: self.assertions.get(name, False) or other.assertions.get(name, False)
+                for name in self.assertions | other.assertions
             },
         )
 

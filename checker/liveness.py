@@ -10,6 +10,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     FaultBegan,
@@ -38,10 +39,11 @@ MESSAGE_CHARACTERS_MAX: Final = 200
 def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
     """Check whether the nodes survived the run and recovered from its faults.
 
-    Invalid if a node died that nobody killed, logged a forbidden line, or lost its data although no
-    fault hit its disk; or if the healed cluster did not serve again, or did not settle (agree on
-    one leader and one log).  What follows from a death is no anomaly of its own.  Inconclusive if
-    the run ended too early to tell, or if Hearsay may have caused the trouble itself.
+    Invalid if a node died that nobody killed, logged a forbidden line, violated an assertion, or
+    lost its data although no fault hit its disk; or if the healed cluster did not serve again, or
+    did not settle (agree on one leader and one log).  What follows from a death is no anomaly of
+    its own.  Inconclusive if the run ended too early to tell, or if Hearsay may have caused the
+    trouble itself.
     """
     cluster_events = without_calls(events)
     anomalies = list(_check_data_loss(cluster_events, traces))
@@ -52,6 +54,8 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
                 anomaly = _death_anomaly(event)
             case LogAlarm():
                 anomaly = _alarm_anomaly(event)
+            case AssertionFailed():
+                anomaly = _assertion_anomaly(event)
             case Stuck():
                 anomaly = _unrecovered_anomaly(event, events)
             case Settled():
@@ -81,8 +85,11 @@ def has_recovered(events: Iterable[Event]) -> bool:
     return all(isinstance(it, Settled) and it.settled for it in endings)
 
 
-def _failure_events(events: Sequence[Event]) -> Iterator[NodeDied | LogAlarm | Stuck | Settled]:
+def _failure_events(
+    events: Sequence[Event],
+) -> Iterator[NodeDied | LogAlarm | AssertionFailed | Stuck | Settled]:
     """Yield the events that report a failure, except those that follow from another."""
+    yield from (event for event in events if isinstance(event, AssertionFailed))
     deaths = [event for event in events if isinstance(event, NodeDied)]
     yield from deaths
     fatal = {(death.node, message_of(fatal_line(death.last_lines)).strip()) for death in deaths}
@@ -122,6 +129,20 @@ def _alarm_anomaly(alarm: LogAlarm) -> Anomaly:
         details=(f"the line matches {alarm.pattern!r}",),
         at=alarm.time,
         nodes=(alarm.node,),
+    )
+
+
+def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
+    details = {"location": failure.location, "details": failure.details}
+    when = f"at or before {format_seconds(failure.time)}"
+    return Anomaly(
+        kind="failed assertion",
+        symptom=failure.message,
+        source="the system's own assertions",
+        explanation=f"{failure.node} {failure.description}, {when}",
+        details=tuple(f"{name}: {text}" for name, text in details.items() if text),
+        at=failure.time,
+        nodes=(failure.node,),
     )
 
 

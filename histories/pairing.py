@@ -12,6 +12,7 @@ from msgspec.structs import force_setattr, replace
 from hearsay.base.units import Nanos
 from hearsay.histories.call import Indeterminate, Ok, is_valid_answer_count
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     FaultBegan,
@@ -125,7 +126,7 @@ class _HistoryBuilder:
                 self.faults_began[fault] = event
             case FaultEnded(fault=fault):
                 self._on_fault_end(event)
-            case NodeDied() | LogAlarm() | Stuck() | Note():
+            case NodeDied() | LogAlarm() | AssertionFailed() | Stuck() | Note():
                 pass
             case _:
                 assert_never(event)

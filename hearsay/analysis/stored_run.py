@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec import structs
 
+from hearsay.analysis.assertions import read_assertions
 from hearsay.analysis.checks import journal_checks, run_checker, run_checks
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.analysis.harness_stalls import check_discounting_stalls
@@ -111,12 +112,18 @@ def analyze(
     warnings = list(map(str, call_inspector(inspector.warnings, returns=list | tuple)))
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
-    warnings += [*node_traces.warnings, *coverage_warnings(record, cluster_events, history)]
+    assertions, malformed = read_assertions(run)
+    warnings += [
+        *node_traces.warnings,
+        *malformed,
+        *coverage_warnings(record, cluster_events, history),
+    ]
     # This check takes linear time, so it comes before the searches that may use up the budget.
     invariants = invariant_verdicts(run, cluster_events, node_traces, budget)
-    by_name = {each.name: each for each in checkers}
     verdicts = check_discounting_stalls(
-        lambda it: run_checks(by_name, it, budget), history, cluster_events
+        lambda it: run_checks({each.name: each for each in checkers}, it, budget),
+        history,
+        cluster_events,
     )
     checks = journal_checks(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
@@ -138,6 +145,7 @@ def analyze(
         impact = structs.replace(
             impact_of(cluster_events, history, nodes, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
+            assertions=assertions,
         )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())

@@ -58,12 +58,16 @@ def coverage_rows(summary: Summary) -> dict[str, str]:
         for mode, verdicts in summary.verdicts_by_mode.items()
     }
     exercised = summary.impact.exercised
+    assertions = summary.impact.assertions
+    came_true = f"{sum(assertions.values()):,} of {len(assertions):,} came true"
     rows = {
         "runs": f"{modes} in {summary.seconds:,.0f} s: {format_counts(summary.counts)}",
         "live": by_mode.get("live", ""),
         "effects": str(summary.impact) if summary.impact.faults else "",
         "exercised": ", ".join(f"{name}: {count:,}" for name, count in exercised.items() if count),
         "never seen": ", ".join(name for name, count in exercised.items() if not count),
+        "assertions": came_true if assertions else "",
+        "never true": ", ".join(name for name in sorted(assertions) if not assertions[name]),
         "simulated": by_mode.get("simulated", ""),
         "checked": _format_run_counts(summary.checked) or "nothing",
         "invariants": _invariants(summary),

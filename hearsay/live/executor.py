@@ -32,6 +32,7 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Ok, Outcome, Txn
+from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
@@ -180,6 +181,15 @@ class LiveRun:
             self._driver.record_log_alarm(node, line, pattern, self._clock.now(), excuse)
         )
 
+    def on_failed_assertion(self, node: NodeId, assertion: Assertion) -> None:
+        """Record that a node has violated ``assertion``, even after the driver has finished."""
+        excuse = self._harness_interference(node, disk_errors=False)
+        failure = assertion.as_event(node, self._clock.now(), excuse)
+        if self._driver.finished:
+            self._journal.write(failure)
+        else:
+            self._apply_and_wake(self._driver.record_failed_assertion(failure))
+
     def on_leader(self, leader: str) -> None:
         """Record which node leads; "" if none does."""
         if self._driver.phase is Phase.MAIN:
@@ -215,12 +225,12 @@ class LiveRun:
         self._is_stall_over = loop_deadline(SIDE_EFFECT_WINDOW_NS / 1e9)
         return [*self._driver.record_stall(self._stalled_ns - previous_ns, self._clock.now())]
 
-    def _harness_interference(self, *nodes: NodeId) -> str:
+    def _harness_interference(self, *nodes: NodeId, disk_errors: bool = True) -> str:
         """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
         self._apply_effects(self._record_stalls())
         if not self._is_stall_over():
             return "Hearsay had not run for a while, and so had held up links and system calls"
-        return self._system.harness_interference(*nodes)
+        return self._system.harness_interference(*nodes, disk_errors=disk_errors)
 
     def _apply_effects(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""

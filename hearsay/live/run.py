@@ -151,6 +151,7 @@ async def run_live(
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
                 journal.write(*observer.warnings())
+            live_system.report_failed_assertions()  # The nodes have written their last lines.
         live_system.guarded.raise_user_error()
     except HarnessInterference as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)
@@ -183,6 +184,7 @@ def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) 
     live_system.guarded.on_user_error = live.interrupt
     live_system.disks.on_note = live.record_note
     live_system.on_alarm = live.on_log_alarm
+    live_system.on_failed_assertion = live.on_failed_assertion
     trigger_types = {type(step.when) for step in schedule.steps if step.when is not None}
     live_system.events.start(trigger_types, live.fire_triggers)
 

@@ -17,6 +17,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
+from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.live.trigger_events import TriggerEventWatcher
@@ -35,6 +36,7 @@ from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import LOG_FILE
+from hearsay.system_under_test.nodes.assertions import AssertionFiles
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Poller
@@ -65,6 +67,7 @@ class LiveSystem:
         controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
+        on_failed_assertion: Gets the node and each of its own assertions that it has violated.
     """
 
     def __init__(
@@ -103,6 +106,7 @@ class LiveSystem:
             )
         self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
         self.on_alarm: Callable[[str, str, str], None] | None = None
+        self.on_failed_assertion: Callable[[NodeId, Assertion], None] | None = None
         self._directory = directory
         self._clock = clock = clock or RunClock()
         network: Network
@@ -126,6 +130,7 @@ class LiveSystem:
         )
         self.nodes.on_start = self.events.on_node_start
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
+        self._assertions = AssertionFiles()
         self._attach_injectors(faults, rng)
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
@@ -152,7 +157,7 @@ class LiveSystem:
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
-        nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
+        nodes.hooks = (self._assertions, operator, self.disks, self._supervisors, *network_hooks)
         roles = nodes_by_role(system)
         self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
         self.controls = Controls(
@@ -227,6 +232,7 @@ class LiveSystem:
         finally:
             self._supervisors.close()
             self.disks.close()
+            self._assertions.close()
             await self.guarded.close()
             self._logging.close()
             self.release_ports()
@@ -280,10 +286,14 @@ class LiveSystem:
 
     # --- being ready -----------------------------------------------------------
 
-    def harness_interference(self, *nodes: NodeId) -> str:
-        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
+    def harness_interference(self, *nodes: NodeId, disk_errors: bool = True) -> str:
+        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly "".
+
+        Injected errors count as such a cause only if ``disk_errors``.
+        """
         excuses = (
-            self._supervisors.possible_cause(node) or self.disks.possible_cause(node)
+            self._supervisors.possible_cause(node)
+            or (self.disks.possible_cause(node) if disk_errors else "")
             for node in nodes
         )
         return next(filter(None, excuses), "")
@@ -408,7 +418,14 @@ class LiveSystem:
 
         self._watch_tasks.append(spawn(watch()))
 
+    def report_failed_assertions(self) -> None:
+        """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""
+        if self.on_failed_assertion is not None:
+            for node, assertion in self._assertions.new_violations():
+                self.on_failed_assertion(node, assertion)
+
     async def _report_alarms(self) -> None:
+        self.report_failed_assertions()
         for node in self.names:
             self.disks.skip_explained_alarms(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.

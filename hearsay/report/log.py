@@ -10,6 +10,7 @@ from typing import Final
 from hearsay.analysis.inspector import read_traces
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     FaultBegan,
@@ -93,6 +94,8 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
             case LogAlarm(node=node, line=line, pattern=pattern):
                 text = f"alarm: the node's log matches {pattern!r}: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
+            case AssertionFailed(node=node):
+                yield LogLine(at=event.time, source="run", who=node, text=event.description)
             case Stuck() | Settled() | Note():
                 yield LogLine(at=event.time, source="run", who="", text=event.description)
 

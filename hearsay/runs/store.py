@@ -31,6 +31,7 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
+from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
 from hearsay.histories.cluster.messages import MESSAGES_FILE
 from hearsay.histories.formatting import natural_key
 from hearsay.nemesis import schedule as schedules
@@ -149,6 +150,10 @@ class RunDirectory:
         """Return the path of each ``Node.trace`` that was written to, by the name of its node."""
         found = self._glob_nodes("n*.jsonl")
         return {path.stem: path for path in found if path.stat().st_size}
+
+    def assertions(self) -> list[Path]:
+        """Return the files to which the nodes wrote their assertions, one for each start."""
+        return self._glob_nodes(f"*{ASSERTIONS_SUFFIX}")
 
     def _glob_nodes(self, pattern: str) -> list[Path]:
         return sorted(self.nodes.glob(pattern), key=lambda path: natural_key(str(path)))

@@ -15,6 +15,7 @@ from hearsay.base.units import SECOND
 from hearsay.base.wall_clock import pause, utc_now
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     FaultBegan,
@@ -160,6 +161,8 @@ class ProgressReader:
                 self._add_line(event.time, f"{node} died by itself: {status}")
             case LogAlarm(node=node, line=line):
                 self._add_line(event.time, f"{node} logged: {line}")
+            case AssertionFailed(node=node):
+                self._add_line(event.time, f"{node} {event.description}")
             case Stuck() | Settled() | Note():
                 self._add_line(event.time, event.description)
             case _:

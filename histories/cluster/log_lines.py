@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from hearsay.histories.cluster.assertions import is_sdk_banner
+
 _TAIL_LINES: Final = 5
 """A program may log some more lines while it shuts down; an older complaint was not fatal."""
 _CHARACTERS_MAX: Final = 200
@@ -76,7 +78,7 @@ def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     word like "panic" or "fatal".  If none has one, it is the very last, provided that
     ``fall_back_to_last``.
     """
-    plain = dedent("\n".join(lines)).splitlines()
+    plain = [line for line in dedent("\n".join(lines)).splitlines() if not is_sdk_banner(line)]
     for line in plain:
         if _field(_parse_json(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
             return line

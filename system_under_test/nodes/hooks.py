@@ -6,10 +6,11 @@ from collections.abc import (
     AsyncIterator,
     Awaitable,
     Callable,
+    Mapping,
     Sequence,
 )
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.node import Node
@@ -18,10 +19,11 @@ from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedEx
 
 @dataclass(frozen=True, slots=True)
 class LaunchOptions:
-    """More options for ``launcher``, and the descriptors that they name."""
+    """More options for ``launcher``, the descriptors that they name, and the node's variables."""
 
     arguments: Sequence[str] = ()
     descriptors: Sequence[int] = ()
+    environment: Mapping[str, str] = field(default_factory=dict)
 
 
 class NodeHooks:

@@ -562,19 +562,16 @@ class Nodes:
         await self._notify_stopped(name)
         command, member.first_command = member.first_command, None
         command = command or await self.guarded.command(node, self._view_of(node))
-        environment = {TRACE_ENV_VAR: str(node.trace), **command.env}
-        arguments = [
-            "--command",
-            json.dumps(command.argv),
-            "--environment",
-            json.dumps(environment),
-        ]
+        environment = {TRACE_ENV_VAR: str(node.trace)}
+        arguments = ["--command", json.dumps(command.argv)]
         descriptors: list[int] = []
         async with AsyncExitStack() as launching:
             for hook in self.hooks:
                 extra = await launching.enter_async_context(hook.launching(name, process))
                 arguments += extra.arguments
                 descriptors += extra.descriptors
+                environment |= extra.environment
+            arguments += ["--environment", json.dumps({**environment, **command.env})]
             member.transition("launch")
             try:
                 with on_host(self._host(name)):

@@ -15,6 +15,7 @@ from hearsay.base.units import Nanos
 from hearsay.driver.driver import Phase
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     FaultBegan,
@@ -100,6 +101,8 @@ class StatusLine:
                 self._print(event.time, f"{node} died by itself: {status}", style="red")
             case LogAlarm(node=node, line=line):
                 self._print(event.time, f"{node} logged: {line}", style="red")
+            case AssertionFailed(node=node):
+                self._print(event.time, f"{node} {event.description}", style="red")
             case Stuck():
                 self._print(event.time, event.description, style="red")
             case _:

@@ -21,6 +21,7 @@ from typing import Final
 from hearsay.base.globs import matches
 from hearsay.base.mounts import walk
 from hearsay.base.wall_clock import monotonic_seconds, pause, utc_now
+from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.damage import relative_name
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
@@ -270,7 +271,10 @@ class PowerSupply:
             name = relative_name(self._directory, str(path))
             return name is not None and any(matches(name, glob) for glob in self._patterns)
         if self._patterns == ALL_FILES:  # The data may be anywhere.
-            return path != self._directory.with_suffix(".jsonl") and not _SCRATCH.search(str(path))
+            is_ours = path == self._directory.with_suffix(".jsonl") or (
+                path.parent == self._directory.parent and path.suffix == ASSERTIONS_SUFFIX
+            )
+            return not is_ours and not _SCRATCH.search(str(path))
         links = (link for link, it in walk(self._directory).items() if stat.S_ISLNK(it.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)
         return any(

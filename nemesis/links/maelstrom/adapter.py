@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.histories.cluster.assertions import is_sdk_banner
 from hearsay.nemesis.links.maelstrom.line_stream import LineStream
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
 from hearsay.nemesis.links.proxy.connection import Address
@@ -54,6 +55,7 @@ class StdioAdapter:
         self._listener: socket.socket | None = None
         self._clients: set[LineStream] = set()
         self._has_forwarded = False
+        self._previous_line = b""
         router.inboxes[name] = self._deliver
 
     @contextmanager
@@ -90,6 +92,7 @@ class StdioAdapter:
         return self._stream is not None and self._stream.send(msgspec.json.encode(message))
 
     def _on_line(self, line: bytes) -> None:
+        previous, self._previous_line = self._previous_line, line
         try:
             message = self._router.parse(line)
             if message.dest == self._handshake_client:
@@ -98,7 +101,9 @@ class StdioAdapter:
             else:
                 self._router.send(self._name, message)
         except BadMessage as problem:
-            self._reject(str(problem))
+            # The Antithesis SDK for Python prints its banner on stdout, and then an empty line.
+            if not is_sdk_banner((line or previous).decode(errors="replace")):
+                self._reject(str(problem))
             return
         if message.src != self._name and not self._has_forwarded:
             assert self._process is not None

@@ -80,6 +80,13 @@ async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
         assert await call(system, 0, Read("k0")) == Ok(3), "nobody kills the service"
 
 
+async def test_the_banner_of_the_antithesis_sdk_is_no_bad_message(tmp_path: Path) -> None:
+    script = f"{sys.executable} -c 'import antithesis.assertions'; exec {program('g_counter.py')}"
+    async with cluster(tmp_path, "counter", shlex.join(("sh", "-c", script)), nodes=1) as system:
+        assert await call(system, 0, Increment("k0", 3)) == Ok()
+    assert "antithesis_sdk" in (tmp_path / "n0.1.assertions").read_text()
+
+
 async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
     same = running(program("g_counter.py"))
     for run in ("first", "second"):

@@ -1,0 +1,100 @@
+"""The assertions in a system's own code, as the Antithesis SDKs write them: JSON lines."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, Final, Literal
+
+import msgspec
+from msgspec import Struct
+
+from hearsay.base.units import Nanos
+from hearsay.histories.cluster.event import AssertionFailed
+
+ASSERTIONS_SUFFIX: Final = ".assertions"
+"""The second start of n0 writes to ``n0.2.assertions``, beside the node's directory."""
+
+DETAILS_MAX_CHARS: Final = 2_000
+
+_BANNER: Final = re.compile(rf'[^{{]*/n\d+\.\d+{re.escape(ASSERTIONS_SUFFIX)}"')
+
+
+class Location(Struct, frozen=True, kw_only=True):
+    """Where an assertion is in the source code, as far as the SDK knows."""
+
+    file: str | None = None
+    begin_line: int | None = None
+    function: str | None = None
+
+    def __str__(self) -> str:
+        line = f":{self.begin_line}" if self.begin_line else ""
+        function = f", in {self.function}" if self.function else ""
+        return f"{self.file}{line}{function}" if self.file else self.function or ""
+
+
+class Assertion(Struct, frozen=True, kw_only=True):
+    """One evaluation of an assertion; or, unless it was ``hit``, its entry in the catalog.
+
+    Attributes:
+        display_type: "Always", "AlwaysOrUnreachable", "Sometimes", "Reachable" or "Unreachable".
+        message: Identifies the assertion.
+        must_hit: True if some run should reach it.  This tells Reachable from Unreachable.
+    """
+
+    assert_type: Literal["always", "sometimes", "reachability"]
+    display_type: str
+    message: str
+    hit: bool
+    must_hit: bool
+    condition: bool
+    location: Location | None = None
+    details: Any = None
+
+    @property
+    def is_true(self) -> bool:
+        holds = self.must_hit if self.assert_type == "reachability" else self.condition
+        return self.hit and holds
+
+    @property
+    def is_violated(self) -> bool:
+        return self.hit and not self.is_true and self.assert_type != "sometimes"
+
+    def as_event(self, node: str, time: Nanos, excuse: str = "") -> AssertionFailed:
+        """Return the journal's record of this violation."""
+        details = "" if self.details in (None, {}) else json.dumps(self.details)
+        if len(details) > DETAILS_MAX_CHARS:
+            details = f"{details[:DETAILS_MAX_CHARS]}…"
+        return AssertionFailed(
+            time=time,
+            node=node,
+            kind=self.display_type,
+            message=self.message,
+            location=str(self.location or ""),
+            details=details,
+            excuse=excuse,
+        )
+
+
+def parse_assertion(line: bytes) -> Assertion | None:
+    """Return the assertion in ``line``; ``None`` for other records, such as guidance or events.
+
+    Raises:
+        ValueError: The line is malformed.
+    """
+    # Zeros fill the gap if another process has truncated the file.
+    text = line.lstrip(b"\0").decode(errors="replace").strip()
+    try:
+        record = json.loads(text or "{}")  # Unlike msgspec, this accepts NaN among the details.
+        return msgspec.convert(record, _Record).antithesis_assert
+    except (msgspec.ValidationError, RecursionError) as error:
+        raise ValueError(str(error)) from error
+
+
+def is_sdk_banner(line: str) -> bool:
+    """Return whether an SDK has printed ``line`` to say which file it writes to."""
+    return _BANNER.fullmatch(line) is not None
+
+
+class _Record(Struct, frozen=True):
+    antithesis_assert: Assertion | None = None
