@@ -36,6 +36,7 @@ EASY_BUGS: Final = (
 )
 HARD_BUGS: Final = (
     *("hashicorp-transfer", "hashicorp-snapshots", "zookeeper-epoch", "etcd-read-index"),
+    "index-only-vote",
 )
 """These need several things to coincide.  A hand-written schedule has reached each of them."""
 

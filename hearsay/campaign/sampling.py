@@ -126,7 +126,7 @@ _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
 _LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
-_BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, CONCURRENCY: MANY_CLIENTS}
+_BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, CONCURRENCY: MANY_CLIENTS, RATE: "30"}
 _ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100"}
 _FAULT_FREE: Final = _FaultMix(
     6, is_short=True, keys=2, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"}
@@ -157,7 +157,9 @@ _FAULT_MIXES: Final = (
     _FaultMix(24, ("partition:isolate",), skips=2, is_short=True, keys=15, always=_BURSTS),
     _FaultMix(16, ("membership:transfer", "partition"), skips=1, always=_OVERLAPPING),
     _FaultMix(22, ("kill:all", "kill"), skips=2, always=_ROTATING),
-    _FaultMix(8, ("partition:slow", "pause", "membership:transfer"), skips=1, always=_BURSTS),
+    _FaultMix(
+        8, ("partition:slow", "pause", "membership:transfer"), skips=1, keys=15, always=_BURSTS
+    ),
 )
 
 
