@@ -10,8 +10,10 @@ import json
 import shlex
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import Annotated, Final, NamedTuple
 
@@ -60,11 +62,14 @@ def bugs_named(name: str) -> list[Bug]:
     return [Bug(it.name, it.campaign, it.server, it.found, it.under) for it in findings]
 
 
-def search(bug: Bug, seed: int, budget_s: int, more: str) -> tuple[Search, float, Path]:
-    """Run a campaign until it shows ``bug``; also return the CPU seconds, and its store."""
-    environment, store = environment_for(bug.server), new_store(f"{bug.name}-{seed}")
-    typed = shlex.split(f"campaign {bug.campaign} --seed {seed} --budget {budget_s} {more}")
-    began, idle, is_found = monotonic_seconds(), idle_seconds(), False
+def search(
+    bugs: Sequence[Bug], seed: int, budget_s: int, more: str
+) -> Iterator[tuple[Bug, Search, float, Path]]:
+    """Run the campaign that ``bugs`` share; yield each result, its CPU seconds, and the store."""
+    first, hidden = bugs[0], [*bugs]
+    environment, store = environment_for(first.server), new_store(f"{first.name}-{seed}")
+    typed = shlex.split(f"campaign {first.campaign} --seed {seed} --budget {budget_s} {more}")
+    began, idle = monotonic_seconds(), idle_seconds()
     with (
         (store / "output.txt").open("wb") as output,
         subprocess.Popen(  # noqa: S603  Our own.
@@ -75,15 +80,18 @@ def search(bug: Bug, seed: int, budget_s: int, more: str) -> tuple[Search, float
             stderr=output,
         ) as process,
     ):
-        while not is_found and process.returncode is None:
+        while hidden:
             with suppress(subprocess.TimeoutExpired):
                 process.wait(1)
-            shown = (first_shown(bug.found, store, bug.under, it) for it in _runs(store))
-            is_found = any(it is not None for it in shown)
-        seconds = monotonic_seconds() - began
-        cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
+            seconds = monotonic_seconds() - began
+            cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
+            for bug in tuple(hidden):
+                shown = (first_shown(bug.found, store, bug.under, it) for it in _runs(store))
+                is_found = any(it is not None for it in shown)
+                if is_found or process.returncode is not None:
+                    hidden.remove(bug)
+                    yield bug, Search(is_found=is_found, seconds=round(seconds)), cpu_s, store
         process.send_signal(signal.SIGINT)
-    return Search(is_found=is_found, seconds=round(seconds)), cpu_s, store
 
 
 def _runs(store: Path) -> Iterator[str]:
@@ -102,20 +110,23 @@ def main(
     more: Annotated[str, typer.Option(help="More options for each campaign.")] = "",
     write: Annotated[bool, typer.Option(help="Put the medians into the track record.")] = False,
 ) -> None:
+    by_campaign = defaultdict(list)
+    for name in names or (HARD_BUGS if hard else EASY_BUGS):
+        for bug in bugs_named(name):
+            by_campaign[bug.server, bug.campaign].append(bug)
     print(f"{'bug':24} seed  found  wall s  CPU s  store")
-    chosen = names or (HARD_BUGS if hard else EASY_BUGS)
-    for bug in [bug for name in chosen for bug in bugs_named(name)]:
-        results = []
-        for seed in parse_seeds(seeds):
-            result, cpu_s, store = search(bug, seed, budget or (600 if hard else 180), more)
+    results = defaultdict(list)
+    for bugs, seed in product(by_campaign.values(), parse_seeds(seeds)):
+        for bug, result, cpu_s, store in search(bugs, seed, budget or (600 if hard else 180), more):
             found = "yes" if result.is_found else "no"
             row = f"{bug.name:24} {seed:4}  {found:5}  {result.seconds:6}  {cpu_s:5.0f}"
             print(f"{row}  {store}", flush=True)
-            results.append((not result.is_found, result.seconds))
-        if write and bug.server:
-            is_missed, seconds = sorted(results)[len(results) // 2]
-            record.write(bug.name, Search(is_found=not is_missed, seconds=seconds))
-            pages()
+            results[bug.name].append((not result.is_found, result.seconds))
+    if write:
+        for name in results.keys() - CATALOGUE.keys():
+            is_missed, seconds = sorted(results[name])[len(results[name]) // 2]
+            record.write(name, Search(is_found=not is_missed, seconds=seconds))
+        pages()
 
 
 if __name__ == "__main__":
