@@ -16,3 +16,19 @@ def derive_rng(seed: int, *path: str) -> random.Random:
         # The length prefix makes ("a", "bc") and ("ab", "c") different streams.
         digest.update(f"/{len(name)}:{name}".encode())
     return random.Random(int.from_bytes(digest.digest(), "big"))
+
+
+class RandomStreams:
+    """The named random generators of one run, which can be reseeded while they are in use."""
+
+    def __init__(self, seed: int) -> None:
+        self._seed = seed
+        self._streams: dict[tuple[str, ...], random.Random] = {}
+
+    def get(self, *path: str) -> random.Random:
+        return self._streams.setdefault(path, derive_rng(self._seed, *path))
+
+    def reseed(self, seed: int) -> None:
+        self._seed = seed
+        for path, rng in self._streams.items():
+            rng.setstate(derive_rng(seed, *path).getstate())

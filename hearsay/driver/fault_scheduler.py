@@ -46,6 +46,7 @@ class FaultScheduler:
             self._pacer = Pacer(faults, self.failover, options)
         self.queue = FaultQueue(() if self._pacer else faults)
         self._faults = faults
+        self._until_ns = options.faults_until_ns
         self._outbox = outbox
         self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
         """The step of the nemesis that is under way; ``ExpediteUndo`` is an expedited ``Undo``."""
@@ -157,7 +158,9 @@ class FaultScheduler:
         duration = self._faults[number].duration
         if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
             at = Nanos(min(now - self.start, at + SHIFT_MAX))
-        if now >= self.start + at + (duration or LATENESS_MAX):
+        if self._until_ns is not None and now >= self._until_ns:
+            self.record_miss(number, "left out: this future has no new faults", now)
+        elif now >= self.start + at + (duration or LATENESS_MAX):
             self.record_miss(number, "skipped: the previous fault took too long", now)
         else:
             self._pending_undo_at = Nanos(self.start + at + duration)

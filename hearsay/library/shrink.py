@@ -141,7 +141,7 @@ def shrink_live(
         total=search.total,
         is_deterministic=options.deterministic,
     )
-    with _scratch_dir(store) as scratch:
+    with scratch_dir(store) as scratch:
         work = partial(_run_trial, options, anomaly, scratch)
         result = _BestRunStore(store, campaign, state)
         trials = _TrialScheduler(search, seconds, runs_max, jobs)
@@ -378,8 +378,8 @@ def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> b
 
 
 @contextmanager
-def _scratch_dir(store: RunStore) -> Iterator[Path]:
-    """Lend a hidden folder for trials, and remove those that a killed shrinking has left.
+def scratch_dir(store: RunStore) -> Iterator[Path]:
+    """Lend a hidden folder for trials, and remove those that a killed command has left.
 
     It lies in the store, since the speed of the disk may decide whether a run fails.
     """

@@ -180,6 +180,10 @@ def _job(request: GuestRequest, run: RunDirectory, original: MachineRecord | Non
         settings=settings,
         inheritance=inheritance,
         interrupt_ns=(original and original.interrupt_ns) or FOREVER,
+        branches=tuple(
+            (at_ns, derive_rng(seed, "machine").getrandbits(64))
+            for at_ns, seed in sorted(options.branches.items())
+        ),
     )
 
 

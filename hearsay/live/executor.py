@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, assert_never
@@ -12,6 +11,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import NodeId
+from hearsay.base.seeds import RandomStreams, derive_rng
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
@@ -76,13 +76,14 @@ class LiveRun:
         schedule: Schedule,
         journal: JournalWriter,
         clock: RunClock,
-        rng: random.Random,
+        streams: RandomStreams,
         watcher: Watcher,
     ) -> None:
         self._driver = driver
         self._system = system
         self._journal = journal
         self._clock = clock
+        self._streams = streams
         self.watcher = watcher
         self._clients: dict[ProcessId, OperationClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
@@ -91,7 +92,7 @@ class LiveRun:
             driver=driver,
             controls=system.controls,
             schedule=schedule,
-            rng=rng,
+            rng=streams.get("injection"),
             now=clock.now,
             apply_effects=self._apply_and_wake,
             timeout=lambda: asyncio.timeout(STEP_TIMEOUT_S),
@@ -169,6 +170,11 @@ class LiveRun:
         """Begin and end no more calls or faults, but await ``work``, which must raise."""
         self._preemption = work
         self._wakeup.set()
+
+    def reseed(self, seed: int) -> None:
+        """Sample all further calls, targets, link delays and file damage from ``seed``."""
+        self._streams.reseed(seed)
+        self._driver.reseed(derive_rng(seed, "workload"))
 
     def record_note(self, text: str) -> None:
         """Write ``text`` into the journal."""

@@ -95,7 +95,11 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
         # Every run sets this timer, or a replay with a command would differ from the start.
         seconds = (request.until_ns - clock.now()) / 1e9
         execute = partial(_exec_command, request.command, live_system)
-        asyncio.get_running_loop().call_later(seconds, live.preempt, execute)
+        loop = asyncio.get_running_loop()
+        loop.call_later(seconds, live.preempt, execute)
+        # A system call or a reading of the clock for each branch would change the past.
+        for at_ns, seed in request.options.branches.items():
+            loop.call_at((START_NS + at_ns) / 1e9, live.reseed, seed)
 
     live = partial(
         run_live,

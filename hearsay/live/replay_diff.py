@@ -40,12 +40,17 @@ def first_difference(
     return None
 
 
-def _lines_until(run: RunDirectory, until_ns: int) -> int:
-    """Return the number of lines that the journal of ``run`` certainly had at that time."""
+def journal_lag_ns(run: RunDirectory) -> int:
+    """Return the time within which an event of a deterministic run is in its journal."""
     settings = read_machine(run).settings
     # A few system calls lie between an event and the writing of its line, and each may stall.
     stall_ns = settings.stall_us * 1_000 if settings.stall_every else 0
-    written_ns = until_ns - 10 * (MS + settings.call_ns + stall_ns)
+    return 10 * (MS + settings.call_ns + stall_ns)
+
+
+def _lines_until(run: RunDirectory, until_ns: int) -> int:
+    """Return the number of lines that the journal of ``run`` certainly had at that time."""
+    written_ns = until_ns - journal_lag_ns(run)
     times = (
         0 if isinstance(it, JournalHeader) else it.time for it in read_journal(run.journal).events
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import random
 import resource
 import signal
 import threading
@@ -17,7 +18,7 @@ from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
-from hearsay.base.seeds import derive_rng
+from hearsay.base.seeds import RandomStreams
 from hearsay.base.units import Nanos
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.wall_clock import RunClock, pause
@@ -104,11 +105,13 @@ async def run_live(
     system = _call_for_run(spec.system, options)
     monitor = monitor_for(workload.name, spec.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
+    streams = RandomStreams(options.seed)
     driver = make_driver(
         options,
         workload,
         schedule,
         recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
+        workload_rng=streams.get("workload"),
         first_read=workload.first_read,
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
@@ -117,7 +120,9 @@ async def run_live(
     _raise_nofile_limit()
     ports = ExitStack()
     try:
-        live_system = _make_live_system(options, workload, schedule, run, system, clock=clock)
+        live_system = _make_live_system(
+            options, workload, schedule, run, system, clock=clock, rng=streams.get("system")
+        )
         ports.callback(live_system.release_ports)
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
@@ -139,7 +144,7 @@ async def run_live(
                     schedule=schedule,
                     journal=journal,
                     clock=clock,
-                    rng=derive_rng(options.seed, "injection"),
+                    streams=streams,
                     watcher=watcher,
                 )
                 if monitor is not None:
@@ -228,12 +233,13 @@ def _make_live_system(
     system: System,
     *,
     clock: RunClock,
+    rng: random.Random,
 ) -> LiveSystem:
     live_system = LiveSystem(
         system,
         options.nodes,
         run.nodes,
-        derive_rng(options.seed, "system"),
+        rng,
         routing=client_options_of(options).clients,
         workload=workload.name,
         clock=clock,

@@ -36,6 +36,8 @@ _TICK_NS: Final = 100_000_000
 _MODULE_PARAMS: Final = Path("/sys/module/seeded/parameters")
 _WAKE_SIGNALS: Final = (signal.SIGCHLD, signal.SIGUSR1)
 _SIOCSIFFLAGS, _IFF_UP, _RB_POWER_OFF = 0x8914, 1, 0x4321FEDC
+_RNDRESEEDCRNG: Final = 0x5207
+_ENTROPY_SKIPS_MAX: Final = 4096
 _CHUNK_BYTES: Final = 1 << 22
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 
@@ -133,7 +135,7 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
         (_MODULE_PARAMS / name).write_text(str(value))
     now_ns = _TICK_NS
     is_interrupted = False
-    while _wait(worker, START_NS + min(now_ns, job["until_ns"])):
+    while _advance(worker, min(now_ns, job["until_ns"]), job["branches"]):
         if now_ns >= job["until_ns"]:
             return True
         send_to_host("time", now_ns)
@@ -145,6 +147,25 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
             os.kill(worker, signal.SIGINT)
         now_ns += _TICK_NS
     return False
+
+
+def _advance(worker: int, until_ns: int, branches: list[list[int]]) -> bool:
+    """Do what ``_wait`` does for a time of the job, and take the ``branches`` on the way."""
+    while branches and branches[0][0] < until_ns:
+        at_ns, seed = branches.pop(0)
+        if not _wait(worker, START_NS + at_ns):
+            return False
+        _reseed(seed)
+    return _wait(worker, START_NS + until_ns)
+
+
+def _reseed(seed: int) -> None:
+    """Change the cost of all further calls, and the random bytes that programs get."""
+    (_MODULE_PARAMS / "timing").write_text(str(seed))
+    # The stream of entropy cannot be set, but each new key of Linux's generator moves it on.
+    with Path("/dev/urandom").open("rb") as device:
+        for _ in range(1 + seed % _ENTROPY_SKIPS_MAX):
+            fcntl.ioctl(device, _RNDRESEEDCRNG)
 
 
 def _copy_out() -> None:

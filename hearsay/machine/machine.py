@@ -93,6 +93,7 @@ class MachineJob(Struct, frozen=True, kw_only=True):
             happens.
         interrupt_ns: The function gets SIGINT then.
         until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
+        branches: Pairs of a time and a 64-bit seed, in order.  The machine is reseeded then.
     """
 
     function: str
@@ -102,6 +103,7 @@ class MachineJob(Struct, frozen=True, kw_only=True):
     interrupt_ns: int = FOREVER
     until_ns: int = FOREVER
     lingers: bool = False
+    branches: tuple[tuple[int, int], ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

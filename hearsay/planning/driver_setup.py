@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from functools import partial
 from itertools import pairwise
 
@@ -41,19 +42,22 @@ def make_driver(
     *,
     recovery_max: Nanos = RECOVERY_MAX,
     script: Script | None = None,
+    workload_rng: random.Random | None = None,
     first_read: Call | None = None,
     grace_ms: int = 0,
     interleaves_transactions: bool = True,
 ) -> Driver:
     """Return the driver of a new run; a ``script`` replaces the workload's generator.
 
-    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.
+    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.  A run that may
+    branch passes ``workload_rng``, since ``Driver.reseed`` cannot reach into ``Workload.calls``.
 
     Raises:
         BadInput: An option is wrong.
     """
     has_final_reads = script is None or script.final_reads
     time_limit = Nanos(int(options.time_s * 1e9))
+    rng = workload_rng or options.rng("workload")
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
@@ -68,10 +72,11 @@ def make_driver(
             failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
             late_faults_keep_duration=options.fault_time is not None,
+            faults_until_ns=options.faults_until_ns,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script
-        else _random_generator(options, workload, interleaves_transactions, first_read),
+        else _random_generator(options, workload, rng, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if has_final_reads else lambda _: Calls(()),
         fault_times(schedule),
     )
@@ -102,12 +107,16 @@ def actual_schedule(planned: Schedule, driver: Driver) -> Schedule:
 
 
 def _random_generator(
-    options: RunOptions, workload: Workload, interleaves: bool, first_read: Call | None
+    options: RunOptions,
+    workload: Workload,
+    rng: random.Random,
+    interleaves: bool,
+    first_read: Call | None,
 ) -> Generator:
     can_conflict = interleaves and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers
     )
-    calls = generator_of(workload, options.rng("workload"))
+    calls = generator_of(workload, rng)
     if first_read is not None:
         calls = Phases((UntilOk(Repeat(once(first_read))), calls))
     return Stagger(

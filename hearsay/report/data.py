@@ -16,6 +16,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
 from hearsay.report.node_logs import Excerpt, LogLine
+from hearsay.shrinking.bisection import Bisection
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +48,8 @@ class ReportData:
         cluster: The nodes' roles and terms over time, with times on the history's clock.
         logs: Lines of the nodes' logs, at least those around the violations.
         narrative: What led up to the first violation of a run.
+        bisection: The result of ``hearsay bisect``, if the run has one.
+        bisection_narrative: What happened in the interval that it has found.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
         metrics: What was measured, by name.
@@ -65,6 +68,8 @@ class ReportData:
     cluster: ClusterTimeline
     logs: Excerpt = field(default_factory=Excerpt)
     narrative: Narrative | None = None
+    bisection: Bisection | None = None
+    bisection_narrative: Narrative | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
     metrics: Mapping[str, Metric] = field(default_factory=dict)

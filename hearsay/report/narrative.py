@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
-from hearsay.base.units import MS
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace
@@ -21,7 +21,7 @@ from hearsay.histories.journal import read_observations
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op
 from hearsay.report.data import AnomalySpan, Narrative, failing_keys, keys_in, span_of
-from hearsay.report.log import journal_lines, message_line, process_lines, trace_lines
+from hearsay.report.log import journal_lines, message_line, process_lines, read_run_log, trace_lines
 from hearsay.report.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
     describe_answer,
@@ -96,6 +96,26 @@ def narrative_of(
     )
 
 
+def narrative_between(
+    run: RunDirectory, begin_ns: int, end_ns: int, proof: Collection[int]
+) -> Narrative:
+    """Return the run's log in and near an interval; ``proof`` has the operations to mark.
+
+    Errors are those of ``read_run_log``.
+    """
+    lines = [
+        replace(it, is_proof=it.op in proof)
+        for it in read_run_log(run)
+        if begin_ns - MARGIN_NS <= it.at <= end_ns + MARGIN_NS
+    ]
+    for at_ns, text in ((begin_ns, "the interval begins"), (end_ns, "the interval ends")):
+        lines.append(LogLine(at=Nanos(at_ns), source="", who="", text=text))
+    return Narrative(
+        f"What happened from {format_seconds(begin_ns)} to {format_seconds(end_ns)}",
+        tuple(sorted(lines, key=attrgetter("at"))),
+    )
+
+
 def abridged(narrative: Narrative) -> Narrative:
     """Return ``narrative`` with long sequences of similar lines cut down to their two ends."""
     lines = list(
@@ -109,7 +129,7 @@ def abridged(narrative: Narrative) -> Narrative:
 
 
 def _is_essential(line: LogLine) -> bool:
-    return line.is_proof or line.source in ("faults", "run")
+    return line.is_proof or line.source in ("faults", "run", "")
 
 
 def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:

@@ -47,6 +47,7 @@ from hearsay.report.wording import (
     shorten,
     value_formatter,
 )
+from hearsay.shrinking.bisection import Bisection
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
@@ -513,9 +514,21 @@ def payload_of(
         "ops": ops_payload(sample, evidence, data.routes, elements),
         "faults": faults_payload(data.history.faults, end_ns),
         "series": series_payload(columns, began_ns, end_ns),
+        "futures": _futures(data.bisection) if data.bisection else None,
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end_ns),
         "logs": logs_payload(data.logs, names),
         "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,
+    }
+
+
+def _futures(bisection: Bisection) -> Json:
+    return {
+        "points": [
+            {"at": it.at_ns, "failed": it.failed, "decided": it.decided}
+            for it in bisection.points
+            if it.decided
+        ],
+        "interval": bisection.interval_ns(),
     }

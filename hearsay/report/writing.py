@@ -12,8 +12,8 @@ from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses
 from hearsay.analysis.inspector import call_inspector
 from hearsay.analysis.messages import Messages
 from hearsay.analysis.stored_run import Analysis
-from hearsay.base.errors import ReportError
-from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.errors import BadInput, ReportError
+from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.stalls import STALLS
@@ -24,14 +24,16 @@ from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.report.cluster_timeline import build_timeline
 from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
-from hearsay.report.narrative import abridged, narrative_of
+from hearsay.report.narrative import abridged, narrative_between, narrative_of
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
+from hearsay.report.payload import evidence_of
 from hearsay.report.wording import printable
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.verdict_file import write_verdicts
+from hearsay.shrinking.bisection import Bisection
 
 FOCUS_TIMES_MAX: Final = 8
 """The report shows network messages only near certain moments, and picks at most this many.
@@ -150,6 +152,8 @@ def _write_report(
     logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
     fault_times = [at for fault in history.faults for at in (fault.began, fault.ended)]
     fault_times += [event.time for event in events if isinstance(event, NodeDied)]
+    bisection, bisection_narrative = _bisection(run, analysis)
+    interval_ns = (bisection and bisection.interval_ns()) or ()
     page = render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
@@ -159,8 +163,10 @@ def _write_report(
             checks=tuple(CheckResult(*item) for item in analysis.verdicts.items()),
             history=history,
             cluster=timeline,
-            logs=logs.around(_violation_times_ns(analysis), fault_times or [0]),
+            logs=logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns),
             narrative=_narrative(run, analysis),
+            bisection=bisection,
+            bisection_narrative=bisection_narrative,
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
             metrics=analysis.metrics,
@@ -182,6 +188,19 @@ def _narrative(run: RunDirectory, analysis: Analysis) -> Narrative | None:
     except HistoryError:  # The record of messages is damaged, as the report says elsewhere.
         return None
     return narrative and abridged(narrative)
+
+
+def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None, Narrative | None]:
+    if not run.bisection.exists():
+        return None, None
+    try:
+        bisection = read_json(run.bisection, Bisection)
+        if (interval_ns := bisection.interval_ns()) is None:
+            return bisection, None
+        proof = evidence_of(analysis.verdict)
+        return bisection, abridged(narrative_between(run, *interval_ns, proof))
+    except (BadInput, HistoryError) as error:
+        raise ReportError(str(error)) from error
 
 
 def messages_of(analysis: Analysis) -> Messages:

@@ -344,10 +344,17 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     automatic_failover: bool = True
     """The ``System.automatic_failover`` of the system, for the same reason."""
     branches: dict[int, int] = {}
-    """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
+    """Maps a time (ns) of the journal to a new seed for all random choices from then on.
 
     Before the earliest of these times, the run is identical to one without branches.
     """
+    faults_until_ns: int | None = None
+    """No fault begins from this time of the journal on; the futures of a bisection have one."""
+
+    def with_branch(self, at_ns: int, seed: int) -> RunOptions:
+        """Return the options of a run that equals this one until ``at_ns``, and is reseeded."""
+        earlier = {time: other for time, other in self.branches.items() if time < at_ns}
+        return structs.replace(self, branches={**earlier, at_ns: seed})
 
     def rng(self, *path: str) -> random.Random:
         """Return the independent random generator named by ``path``, such as ("workload",)."""

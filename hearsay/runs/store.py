@@ -107,6 +107,11 @@ class RunDirectory:
         return self.path / "machine.json"
 
     @property
+    def bisection(self) -> Path:
+        """Return the path of the result of ``hearsay bisect``."""
+        return self.path / "bisection.json"
+
+    @property
     def verdict(self) -> Path:
         return self.path / "verdict.json"
 

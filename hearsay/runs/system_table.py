@@ -32,7 +32,8 @@ class SystemEntry:
             the exit code; or ``None`` if the failure does not show there.
         replay: A function that does the work of ``hearsay replay`` in its simulator, and returns
             the exit code.
-        futures: The same for ``hearsay replay --until``, which continues a run with other seeds.
+        future: A function that simulates a future of a run, from a store, the original, the
+            future's options and its command, and returns the ``RunResult``.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
@@ -47,7 +48,7 @@ class SystemEntry:
     simulated_faults: str = ""
     shrinker: str = ""
     replay: str = ""
-    futures: str = ""
+    future: str = ""
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
@@ -83,7 +84,7 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
         simulated_faults="hearsay.lab.faults:SIMULATED_FAULTS",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         replay="hearsay.lab.cli.replay:replay_simulated",
-        futures="hearsay.lab.cli.continuations:run_continuations",
+        future="hearsay.lab.cli.replay:simulate_future",
         bugs="hearsay.lab.cluster.bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,

@@ -41,6 +41,7 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         fault_time=None,
         failover_time_s=None,
         schedule=None,
+        branches={},
         time_s=candidate.time_ns / 1e9,
         concurrency=candidate.client_count,
         nodes=candidate.node_count,

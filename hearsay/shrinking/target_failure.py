@@ -35,7 +35,9 @@ def target_signatures(
     """
     found = signatures(verdicts)
     if not found:
-        raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
+        raise BadInput(
+            f"{run.path}: the run shows no anomaly, so there is nothing to shrink or bisect"
+        )
     if anomaly is not None and anomaly not in found:
         raise BadOption("--anomaly", not_one_of(anomaly, found))
     return found if anomaly is None else (anomaly,)

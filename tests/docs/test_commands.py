@@ -22,7 +22,7 @@ from tests.commands import hearsay, hearsay_here
 from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, steps_of
 from tests.processes import ROOT, TIMEOUT_S
 
-STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate"})
+STARTING = frozenset({"bisect", "campaign", "replay", "run", "shrink", "simulate"})
 """The commands that get a process of their own; the others run in the test's, which is quicker."""
 LINKED = ("campaigns", "docs", "examples", "tests")
 """The folders of a clone that commands may name."""

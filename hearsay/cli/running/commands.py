@@ -276,17 +276,12 @@ def replay(
         typer.Option(
             metavar="SEEDS",
             help="Range of seeds, A..B, or one seed; the run is continued from --until once "
-            "with each seed. [default: 0..99]",
-            rich_help_panel=ONLY_BUILT_IN,
+            "with each seed. [default for a simulated run: 0..99]",
         ),
     ] = None,
     jobs: Annotated[
         int,
-        typer.Option(
-            help="Number of processes for --then; 0: one for each core.",
-            metavar="N",
-            rich_help_panel=ONLY_BUILT_IN,
-        ),
+        typer.Option(help="Number of processes for --then; 0: one for each core.", metavar="N"),
     ] = 0,
     system: SystemOption = None,
     store: StoreOption = DEFAULT_STORE,
@@ -298,11 +293,12 @@ def replay(
 
     With --until, a deterministic run stops, and leaves the nodes' files of that instant.
 
-    A simulated run goes on differently from there, once for each seed: with the same planned
-    faults, but other calls, delays, losses, elections and fault targets. That shows how close a
-    valid run came to failing.
+    With --then, a deterministic or simulated run goes on differently from there, once for each
+    seed: with the same planned faults, but other calls, timing, losses and fault targets. That
+    shows how close a valid run came to failing.
     """
     from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
+    from hearsay.cli.running.futures import run_futures
     from hearsay.cli.running.run import replay_live
     from hearsay.planning.system_file import code_overrides
     from hearsay.runs.project import resolve_in_project
@@ -313,18 +309,51 @@ def replay(
     first = resolve_in_project(first, code_overrides(system, first), for_rerun=True)
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
-    if is_exact and then is not None:
-        raise BadOption("--then", "a deterministic run has one future; vary --machine seed=N")
+    if simulated and until is not None:
+        raise BadOption("--simulated", "it cannot be combined with --until")
+    if command is not None and then is not None:
+        raise BadOption("--exec", "it stops the run, so it cannot be combined with --then")
     if command is not None and (until is None or not is_exact):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
-    if is_exact and until is not None:
+    if then is not None or (until is not None and not is_exact):
+        raise typer.Exit(run_futures(first, store, until=until, then=then, jobs=jobs))
+    if until is not None:
         raise typer.Exit(replay_and_inspect(first, store, until, command or ""))
     if is_exact:
         raise typer.Exit(replay_and_compare(first, store))
-    if until is not None or then is not None:
-        try_futures = resolve_name(SYSTEMS[BUILT_IN].futures)
-        raise typer.Exit(try_futures(first, store, arguments, until=until, then=then, jobs=jobs))
     if not simulated and not record.is_simulated:
         raise typer.Exit(replay_live(first, store).exit_code)
     replay_simulated = resolve_name(SYSTEMS[BUILT_IN].replay)
     raise typer.Exit(replay_simulated(first, store, arguments, simulated_flag=simulated))
+
+
+@app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
+def bisect(
+    run: RunArgument = "latest-failed",
+    anomaly: Annotated[
+        str | None,
+        typer.Option(
+            help="Signature of the failure, as 'hearsay explain' prints it; default: the first in"
+            " the run."
+        ),
+    ] = None,
+    jobs: Annotated[
+        int, typer.Option(help="Number of runs at a time; 0: one for each core.", metavar="N")
+    ] = 0,
+    system: SystemOption = None,
+    store: StoreOption = DEFAULT_STORE,
+) -> None:
+    """Find the interval in which a failure became nearly certain.
+
+    A deterministic or simulated run is replayed up to various times, and continued with other seeds
+    and without new faults. Its report then shows how many of these futures fail. This takes 20 runs
+    or more; Ctrl-C keeps the counts so far.
+    """
+    from hearsay.cli.running.futures import bisect_run
+    from hearsay.planning.system_file import code_overrides
+    from hearsay.runs.project import resolve_in_project
+    from hearsay.runs.store import RunStore
+
+    failed = RunStore(store).find(run)
+    failed = resolve_in_project(failed, code_overrides(system, failed), for_rerun=True)
+    raise typer.Exit(bisect_run(failed, store, anomaly=anomaly, jobs=jobs))

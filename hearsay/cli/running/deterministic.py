@@ -72,7 +72,9 @@ def replay_and_compare(original: RunDirectory, store: Path) -> ExitCode:
 def replay_and_inspect(original: RunDirectory, store: Path, until: str, command: str) -> ExitCode:
     """Replay a deterministic run up to ``until``, keep the nodes' files, and run ``command``."""
     console = Terminal()
-    at_ns = _resolve_until_ns(original, store, until, has_command=bool(command))
+    at_ns = parse_until_ns(original, store, until)
+    if until != "failure":
+        _check_until(original, at_ns, has_command=bool(command))
     target = RunDirectory(original.path / f"until-{at_ns / 1e9:.6f}s")
     with files.wrap_os_errors(target.path):
         mounts.remove_tree(target.path)
@@ -94,7 +96,7 @@ def replay_and_inspect(original: RunDirectory, store: Path, until: str, command:
     return ExitCode.VALID if is_same else ExitCode.INCONCLUSIVE
 
 
-def _resolve_until_ns(run: RunDirectory, store: Path, until: str, *, has_command: bool) -> int:
+def parse_until_ns(run: RunDirectory, store: Path, until: str) -> int:
     """Return the time that ``--until`` means, in the journal's nanoseconds."""
     if until == "failure":
         result = analyze_run(
@@ -106,8 +108,11 @@ def _resolve_until_ns(run: RunDirectory, store: Path, until: str, *, has_command
             raise BadOption("--until", "the violation has no single moment; give a time")
         return span.ended_ns
     check_number("until", until_s := read_duration("until", until))
+    return round(until_s * 1e9)
+
+
+def _check_until(run: RunDirectory, at_ns: int, *, has_command: bool) -> None:
     events = read_journal(run.journal).events
-    at_ns = round(until_s * 1e9)
     if at_ns > (
         end_ns := max(
             (event.time for event in events if not isinstance(event, JournalHeader)), default=0
@@ -118,7 +123,6 @@ def _resolve_until_ns(run: RunDirectory, store: Path, until: str, *, has_command
         raise BadOption(
             "--exec", f"the nodes were ready only at {format_seconds(ready_ns)}; stop later"
         )
-    return at_ns
 
 
 def _compare_runs(

@@ -130,7 +130,10 @@ def replay_live(
     original: RunDirectory, store: Path, machine: MachineRecord | None = None
 ) -> RunResult:
     """Make a new run with the calls and faults of ``original``, and with its ``machine`` if any."""
-    options = original.read_record().options
+    record = original.read_record()
+    options = record.options
     schedule = machine.plan if machine else read_run_schedule(original, options)
     watcher = TerminalWatcher(Terminal())
-    return make_run(RunStore(store), resolve(options, schedule), watcher, original=machine)
+    spec = resolve(options, schedule)
+    command = record.command if options.branches else ""
+    return make_run(RunStore(store), spec, watcher, original=machine, command=command)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
@@ -16,8 +18,9 @@ from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import write_run
-from hearsay.library.run_result import analyze_run
+from hearsay.lab.simulated.store import analyze_simulated, write_run
+from hearsay.library.run_result import RunResult, analyze_run
+from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 
@@ -60,6 +63,16 @@ def replay_simulated(
             style="yellow",
         )
     return code
+
+
+def simulate_future(
+    store: RunStore, original: RunDirectory, options: RunOptions, command: str
+) -> RunResult:
+    """Simulate ``original`` with the ``options`` of a future; store that unless it is valid."""
+    simulated = simulate(replace(read_plan(original), options=options))
+    return analyze_simulated(
+        store, simulated, command, check_seconds=CHECK_SECONDS, arguments=tuple(sys.argv[1:])
+    )
 
 
 def _simulate_and_check(

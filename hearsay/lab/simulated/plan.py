@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
-from msgspec import ValidationError, convert, structs
+from msgspec import ValidationError, convert
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
@@ -44,13 +44,6 @@ class Plan:
     @property
     def settle_max(self) -> Nanos:
         return SETTLE_MAX if self.script is None else Nanos(self.script.settle_max_ns)
-
-
-def branch(plan: Plan, at_ns: int, seed: int) -> Plan:
-    """Return a plan that runs like ``plan`` until ``at_ns``, and is then reseeded with ``seed``."""
-    earlier = {moment: other for moment, other in plan.options.branches.items() if moment < at_ns}
-    options = structs.replace(plan.options, branches={**earlier, at_ns: seed})
-    return replace(plan, options=options)
 
 
 def read_plan(run: RunDirectory) -> Plan:

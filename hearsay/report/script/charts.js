@@ -3,7 +3,7 @@
 // uPlot's own zooming is off: the shared view `overview` sets the time axis of every chart.
 
 import uPlot from "uplot";
-import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
+import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, futures, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
 import { isKept, overview, pickMoment, pickOp } from "./chosen.js";
 import { markMoment, shadeFaults } from "./faults.js";
 import { duration, grouped, roundDuration, seconds } from "./format.js";
@@ -323,7 +323,32 @@ function startCommits() {
   key("commits-key", lines.map((one) => [one.name, one.colour]));
 }
 
+function startFutures() {
+  const { points, interval } = futures, shares = points.map((point) => point.failed / point.decided);
+  show("futures", {
+    label: "Share of failing futures, by the time at which they branch off", height: 150,
+    instants: points.map((point) => point.at), values: [shares], lines: [{ name: "failing", colour: "evidence", width: 1 }],
+    scale: { range: () => [-0.1, 1.1] }, splits: () => [0, 0.5, 1], format: (share) => `${Math.round(100 * share)} %`,
+    under: (context, plot, box) => {
+      const xOf = (/** @type {number} */ time) => view.xOf(time, plot.width), height = box.bottom - box.top;
+      context.beginPath();
+      context.rect(box.left, box.top, box.right - box.left, height);
+      context.clip();
+      context.fillStyle = tinted("focus", 0.3);
+      if (interval) context.fillRect(xOf(interval[0]), box.top, Math.max(2, xOf(interval[1]) - xOf(interval[0])), height);
+      context.fillStyle = colour("evidence");
+      points.forEach(({ at, decided }, i) => {
+        context.beginPath();
+        context.arc(xOf(at), box.top + plot.valToPos(shares[i], "y"), 2.2 * Math.sqrt(decided), 0, 2 * Math.PI);
+        context.fill();
+      });
+    },
+  });
+  if (interval) key("futures-key", [["the failure became nearly certain", "focus"]]);
+}
+
 export function start() {
+  if (document.getElementById("futures")) startFutures();
   if (document.getElementById("commits")) startCommits();
   if (!document.getElementById("rate")) return;
   startLatency();

@@ -60,6 +60,9 @@ export const series = raw.series;
 export const unavailable = raw.unavailable;
 /** @type {Anomaly[]} */
 export const anomalies = raw.anomalies;
+/** The result of `hearsay bisect`: for each time, how many futures were decided, and how many of them failed.
+ * @type {{points: {at: number, failed: number, decided: number}[], interval: [number, number] | null}} */
+export const futures = raw.futures ?? { points: [], interval: null };
 
 const columns = raw.ops;
 /** The drawn operations, as one array per column. A `row` is an index into these arrays, which are sorted by

@@ -9,7 +9,7 @@ import * as logs from "./logs.js";
 import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
-import { BEGIN, END, TIMED, anomalies, completedAt, faults, ops, rowOf } from "./data.js";
+import { BEGIN, END, TIMED, anomalies, completedAt, faults, futures, ops, rowOf } from "./data.js";
 import { CLOSE, closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
@@ -104,6 +104,10 @@ function startPlots() {
   if (meanwhile && first === 0 && faults.length) meanwhile.textContent = `At ${seconds(anomalies[0].at, 1e6)}, ${bands.faultsAround(anomalies[0].at)}.`;
   if (first >= 0) {
     goTo(first);
+    if (futures.interval) {
+      const [from, to] = futures.interval, pad = Math.max(overview.span * 0.1, 500e6);
+      overview.show(Math.min(overview.from, from - pad), Math.max(overview.to, to + pad));
+    }
     if (anomalies[first].keys.length === 1) filters.showKey(anomalies[first].keys[0]);
     // In a narrow window, the details of a selection would cover part of the plots.
     if (!matchMedia("(min-width: 1200px)").matches) pickOp(-1);

@@ -86,10 +86,10 @@ def test_every_option_that_takes_a_time_takes_a_duration() -> None:
             assert done.stderr.startswith(f"hearsay: {flag}: {problem}")
 
 
-def test_there_are_seventeen_commands() -> None:
+def test_there_are_eighteen_commands() -> None:
     assert {path[0] for path in COMMANDS if path} == {
         *("init", "run", "campaign", "shrink", "replay", "check", "explain", "log", "report"),
-        *("export", "runs", "serve", "list", "docs", "simulate", "cluster", "kernel"),
+        *("export", "runs", "serve", "list", "docs", "simulate", "cluster", "kernel", "bisect"),
     }
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,6 +12,7 @@ import pytest
 
 from hearsay import Settling
 from hearsay.base.names import NodeId
+from hearsay.base.seeds import RandomStreams
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import SETTLE_MARGIN, Driver
@@ -139,7 +139,7 @@ async def campaign(
             schedule=Schedule(steps=(kill, heal)),
             journal=journal,
             clock=RunClock(),
-            rng=random.Random(1),
+            streams=RandomStreams(1),
             watcher=cast("Any", Watcher()),
         )
         assert await live.run() is None

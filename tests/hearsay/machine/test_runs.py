@@ -5,6 +5,7 @@ from __future__ import annotations
 import compileall
 import json
 import os
+import re
 import select
 import shlex
 import shutil
@@ -21,7 +22,7 @@ from hypothesis import Phase, find, settings
 
 from hearsay import RunResult
 from hearsay import run as run_system
-from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.cluster.event import FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.schedule import Schedule
@@ -241,9 +242,39 @@ def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) ->
     assert all(it in message for it in ("identical", 'answer {"value"', "store.log"))
     assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
     assert "within 60 s" in say(project, "replay", "--until", "2", "--exec", "sleep 99", code=4)
-    assert "one future" in say(project, "replay", "--until", "2", "--then", "1..2", code=2)
+    assert "--then" in say(project, "replay", "--until=2", "--then=1", "--exec=ls", code=2)
     assert "the run ended at" in say(project, "replay", "--until", "1h", code=2)
     assert latest(project) == first
+
+
+RANDOM_LINES = """
+import os, threading, time
+def log():
+    while True:
+        print("random", os.urandom(8).hex(), flush=True)
+        time.sleep(0.5)
+threading.Thread(target=log, daemon=True).start()
+"""
+
+
+def test_a_future_has_the_same_past_and_other_chance_and_replays(project: Path) -> None:
+    at_start(project, RANDOM_LINES)
+    first = made(project, "run", *STORE, "--faults", "kill", "--time", "6", code=1)
+    future = made(project, "replay", "--until", "1.25", "--then", "7", code=1)
+    ours, theirs = (
+        [it for it in read_journal(run.journal).events if isinstance(it, Invoked)]
+        for run in (first, future)
+    )
+    past = sum(it.time < 1.25e9 for it in ours)
+    assert ours[:past] == theirs[:past] != []
+    assert [it.call for it in ours[: past + 9]] != [it.call for it in theirs[: past + 9]]
+    drawn = (re.findall("random .*", run.logs()["n0"].read_text())[:4] for run in (first, future))
+    assert [one == other for one, other in zip(*drawn, strict=True)] == [True, True, True, False]
+    assert "The replay is identical" in say(project, "replay", code=1)
+    repeat = shlex.split(latest(project).read_record().command)[1:]
+    assert records(made(project, *repeat, code=1)) == records(future)
+    at_start(project, "time.sleep(0.1)")
+    assert "differs from the original" in say(project, *repeat, code=4)
 
 
 def test_a_shrunk_run_always_fails_and_so_do_its_command_and_its_test(project: Path) -> None:

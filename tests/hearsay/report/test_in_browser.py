@@ -20,6 +20,7 @@ from hearsay.histories.op import replace_fields
 from hearsay.report.data import ReportData
 from hearsay.report.node_logs import Excerpt, NodeLine
 from hearsay.report.page import anomaly_views, render
+from hearsay.shrinking.bisection import Bisection, BranchPoint
 from tests.checker.verdicts import valid
 from tests.hearsay.report.browser import Opened, launch, opened
 from tests.hearsay.report.hostile import hostile_report
@@ -73,6 +74,14 @@ def test_log_lines_are_shown_as_text_around_the_violation_and_can_be_filtered(sh
         tab.page.fill("#logs-search", "> 5")
         assert " 51." in tab.text("#logs")
         assert not any(other in tab.text("#logs") for other in (" 50.", " 49."))
+        assert tab.complaints == []
+
+
+def test_the_plots_open_at_the_interval_of_a_bisection(show: Show) -> None:
+    points = (BranchPoint(SECOND, passed=4), BranchPoint(SECOND + 1_000, failed=8))
+    with show(replace(invalid_report(), bisection=Bisection(anomaly="a", points=points))) as tab:
+        expect(tab.page.locator("#futures canvas")).to_be_visible()
+        assert tab.view()[0] < 1_000
         assert tab.complaints == []
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 import pytest
@@ -12,7 +13,7 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.plan import branch
+from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from tests.hearsay.lab.simulated.determinism import lines
 
@@ -24,6 +25,10 @@ SMALL: Final = {
     "time_s": 6.0,
     "rate_hz": 50.0,
 }
+
+
+def branch(plan: Plan, at_ns: int, seed: int) -> Plan:
+    return replace(plan, options=plan.options.with_branch(at_ns, seed))
 
 
 def past(simulated: SimulationResult, until: int = MOMENT) -> list[bytes]:

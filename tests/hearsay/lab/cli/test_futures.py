@@ -1,4 +1,4 @@
-"""Tests of ``hearsay replay --until``: it tries futures of a run, and refuses bad arguments."""
+"""Tests of ``hearsay replay --then`` and ``hearsay bisect`` on simulated runs."""
 
 from __future__ import annotations
 
@@ -7,14 +7,17 @@ import shlex
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.lab.cli.continuations import run_continuations
+from hearsay.base.files import read_json
+from hearsay.cli.running.futures import run_futures
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.bisection import Bisection
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
@@ -58,11 +61,36 @@ def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
         (None, "0", "--then: needs --until"),
     ):
         with pytest.raises(BadInput, match=problem):
-            run_continuations(run, tmp_path, (), until=until, then=then, jobs=1)
+            run_futures(run, tmp_path, until=until, then=then, jobs=1)
 
 
 def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
     options = sample_plan(1, {"time_s": 5.0}).options
     run = RunStore(tmp_path).create(new_record(options, "hearsay run --seed 1", (), 17))
     with pytest.raises(BadInput, match=f"hearsay replay {run.path} --simulated"):
-        run_continuations(run, tmp_path, (), until="1", then=None, jobs=1)
+        run_futures(run, tmp_path, until="1", then=None, jobs=1)
+
+
+def test_a_future_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
+    run = stored(tmp_path)
+    record = run.read_record()
+    run.write_record(structs.replace(record, options=record.options.with_branch(10**9, 1)))
+    done = hearsay_here("replay", "--until", "3.2", "--then", "0", "--store", tmp_path)
+    assert done.returncode == ExitCode.ENVIRONMENT, done
+    assert "differs from the original" in done.stderr
+    assert list(RunStore(tmp_path).runs()) == [run]
+
+
+@pytest.mark.deep
+def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
+    given = {"workload": "register", "nodes": 3, "faults": ("kill",), "time_s": 4.0}
+    plan = sample_plan(2, {**given, "rate_hz": 20.0, "bug": "nothing-on-disk"})
+    run = store_run(tmp_path, simulated := simulate(plan))
+    hearsay_here("check", run.path, "--store", tmp_path)
+    assert 'id="futures"' not in run.report.read_text()
+    done = hearsay_here("bisect", "--jobs", "2", "--store", tmp_path)
+    assert done.returncode == ExitCode.INVALID, done
+    begin_ns, end_ns = read_json(run.bisection, Bisection).interval_ns() or (0, 0)
+    assert begin_ns <= simulated.history().faults[0].began <= end_ns
+    assert "fault 0 begins: kill" in run.report.read_text().partition('id="interval"')[2]
+    assert list(RunStore(tmp_path).runs()) == [run]

@@ -1,0 +1,145 @@
+"""``hearsay replay --then`` and ``hearsay bisect``, which try other futures of a run."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.files import read_json
+from hearsay.base.operating_system import cpu_count
+from hearsay.checker.anomalies import name_of_kind
+from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.cli.running.deterministic import parse_until_ns
+from hearsay.cli.signals import interrupted_once
+from hearsay.cli.terminal import Terminal
+from hearsay.library.futures import Futures, bisect
+from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
+from hearsay.library.run_result import analyze_run
+from hearsay.library.shrink import scratch_dir
+from hearsay.runs.limits import parse_seeds
+from hearsay.runs.pool import imap_unordered
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection
+from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
+
+DEFAULT_SEEDS: Final = "0..99"
+"""The default of ``--then`` for a simulated run."""
+
+
+def run_futures(
+    run: RunDirectory, store: Path, *, until: str | None, then: str | None, jobs: int
+) -> ExitCode:
+    """Replay a run up to ``until``, then continue and check it once per seed.
+
+    Keep the futures that are not valid, and return the worst exit code of all.
+
+    Raises:
+        BadInput: An option is wrong, or the run is a live one.
+        EnvironmentFailure: See ``Futures.run``.
+    """
+    if until is None:
+        raise BadOption(
+            "--then", "needs --until SECONDS, to say how much of the run to replay first"
+        )
+    console = Terminal()
+    runs = RunStore(store)
+    futures = Futures(run)
+    if (at_ns := parse_until_ns(run, store, until)) > futures.end_ns:
+        raise BadOption(
+            "--until", f"{run.path} ends after {futures.end_ns / 1e9:.3f} s; choose an earlier time"
+        )
+    try:
+        seeds = parse_seeds(DEFAULT_SEEDS if then is None else then)
+    except BadInput as error:
+        raise BadOption("--then", str(error)) from error
+
+    def run_seed(scratch: Path, seed: int) -> _Continuation:
+        with futures.run(scratch, at_ns, seed) as result:
+            message = f"seed {seed}: {result.message}"
+            if result.exit_code is not ExitCode.VALID and result.directory is not None:
+                kept = runs.adopt(result.directory)
+                message += f"\n  run     {kept.path}\n  repeat  {result.command}"
+            return _Continuation(result.exit_code, _first_anomaly_name(result.overall), message)
+
+    continuations: list[_Continuation] = []
+    with interrupted_once(), scratch_dir(runs) as scratch, suppress(KeyboardInterrupt):
+        for _, continuation in imap_unordered(
+            partial(run_seed, scratch), seeds, min(jobs or cpu_count(), len(seeds))
+        ):
+            continuations.append(continuation)
+            if continuation.code is not ExitCode.VALID:
+                console.print(continuation.message)
+    console.print(_summary(at_ns / 1e9, continuations), style="bold")
+    codes = [continuation.code for continuation in continuations]
+    if len(continuations) < len(seeds):
+        console.print("interrupted", style="yellow")
+        codes.append(ExitCode.INCONCLUSIVE)
+    return worst(codes)
+
+
+def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int) -> ExitCode:
+    """Find when the failure of ``run`` became nearly certain, and add that to its report.
+
+    Raises:
+        BadInput: The run is a live one, or has not failed in that way.
+        EnvironmentFailure: See ``Futures.run``.
+    """
+    console = Terminal()
+    runs = RunStore(store)
+    futures = Futures(run)
+    anomaly = target_signatures(run, stored_verdicts(run), anomaly)[0]
+    console.print(f"bisecting {run.path.name} ({anomaly}); no new fault begins in a future")
+    point = None
+    with interrupted_once(), suppress(KeyboardInterrupt):
+        for point in bisect(runs, futures, anomaly, min(jobs or cpu_count(), FUTURES_AT_END)):
+            console.print(point.describe(), style="dim")
+    if point is None:
+        raise KeyboardInterrupt
+    bisection = read_json(run.bisection, Bisection)
+    console.print(bisection.describe(), style="bold")
+    result = analyze_run(runs, run, budget_of(CHECK_SECONDS, CheckProgress()))
+    console.print(f"report  {result.report or result.no_report}")
+    if (interval_ns := bisection.interval_ns()) is not None:
+        begin, end = (f"{it / 1e9:.3f}" for it in interval_ns)
+        console.print(f"log     {run.command('log', '--from', begin, '--to', end)}")
+    return ExitCode.INVALID if bisection.is_finished else ExitCode.INCONCLUSIVE
+
+
+class _Continuation(NamedTuple):
+    """The result of one seed.
+
+    ``anomaly_name`` is the rule that its first violation breaks, or "".
+    """
+
+    code: ExitCode
+    anomaly_name: str
+    message: str
+
+
+def _first_anomaly_name(verdict: Verdict) -> str:
+    if not isinstance(verdict, Invalid):
+        return ""
+    return name_of_kind(verdict.anomalies[0].kind)
+
+
+def _summary(until_s: float, continuations: Sequence[_Continuation]) -> str:
+    """Return how many continuations failed, and in which ways."""
+    found = Counter(
+        continuation.anomaly_name for continuation in continuations if continuation.anomaly_name
+    )
+    undecided = (
+        sum(continuation.code is not ExitCode.VALID for continuation in continuations)
+        - found.total()
+    )
+    findings = ", ".join(f"{label} {count:,}" for label, count in found.most_common())
+    return (
+        f"{found.total():,} of {len(continuations):,} futures that branch off at {until_s:g} s fail"
+        + (f": {findings}" if findings else "")
+        + (f"; {undecided:,} are inconclusive" if undecided else "")
+    )

@@ -1,0 +1,141 @@
+"""Make *futures* of a deterministic or simulated run: the same past, and then other chance."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from itertools import takewhile, zip_longest
+from pathlib import Path
+from pkgutil import resolve_name
+
+import msgspec
+from msgspec import structs
+
+from hearsay.base import mounts
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.formatting import format_seconds
+from hearsay.histories.journal import encode_event, read_journal
+from hearsay.library.run import make_run
+from hearsay.library.run_result import RunResult
+from hearsay.library.shrink import scratch_dir
+from hearsay.live.deterministic import read_machine
+from hearsay.live.replay_diff import journal_lag_ns
+from hearsay.planning.resolve import resolve
+from hearsay.runs.options import RunOptions
+from hearsay.runs.pool import Pool
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.system_table import SYSTEMS
+from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, outcome_of
+from hearsay.shrinking.target_failure import main_phase_start_ns
+
+
+class Futures:
+    """The futures of the run ``original``.
+
+    Attributes:
+        start_ns, end_ns: The journal's times at which its calls began, and at which it ended.
+
+    Raises:
+        BadInput: The run cannot be read, or cannot be replayed exactly.
+    """
+
+    def __init__(self, original: RunDirectory) -> None:
+        self.original = original
+        record = original.read_record()
+        self._options = record.options
+        entry = SYSTEMS.get(record.options.system)
+        simulate = entry.future if entry else ""
+        interrupt_ns = None
+        if record.options.deterministic and not record.is_simulated:
+            self._make = _deterministic_future
+            self._lag_ns = journal_lag_ns(original)
+            interrupt_ns = read_machine(original).interrupt_ns
+        elif record.is_simulated and simulate:
+            self._make = resolve_name(simulate)
+            self._lag_ns = 0
+        else:
+            similar = f", or simulate it: {original.command('replay', '--simulated')}"
+            raise BadInput(
+                f"{original.path} is a live run, so it cannot be replayed up to a given time;"
+                f" make it with --deterministic{similar if simulate else ''}"
+            )
+        events = read_journal(original.journal).events
+        self._events = [it for it in events if not isinstance(it, JournalHeader)]
+        self.start_ns = main_phase_start_ns(events)
+        self.end_ns = interrupt_ns or max((it.time for it in self._events), default=0)
+
+    @contextmanager
+    def run(
+        self, scratch: Path, at_ns: int, seed: int, *, new_faults: bool = True
+    ) -> Iterator[RunResult]:
+        """Make and check the future that branches off at ``at_ns``.
+
+        Its files are in ``scratch`` until the context ends.
+
+        Raises:
+            EnvironmentFailure: It differs from the original before that time, or cannot be made.
+        """
+        options = self._options.with_branch(at_ns, seed)
+        if not new_faults:
+            options = structs.replace(options, faults_until_ns=at_ns)
+        until = f"{at_ns / 1e9:.9f}".rstrip("0").rstrip(".")
+        command = self.original.command("replay", "--until", until, "--then", str(seed))
+        store = RunStore(scratch / str(seed))
+        future = self._make(store, self.original, options, command)
+        self._require_same_past(future, at_ns)
+        yield future
+        mounts.remove_tree(store.root)
+
+    def _require_same_past(self, future: RunResult, at_ns: int) -> None:
+        events = [it for it in future.events if not isinstance(it, JournalHeader)]
+        pasts = (
+            map(encode_event, takewhile(lambda it: it.time < at_ns - self._lag_ns, journal))
+            for journal in (self._events, events)
+        )
+        for line, (ours, theirs) in enumerate(zip_longest(*pasts), 2):
+            if ours != theirs:
+                raise EnvironmentFailure(
+                    f"a future differs from the original in line {line:,} of the journal, before it"
+                    f" branches off at {format_seconds(at_ns)}; to see what has changed:"
+                    f" {self.original.command('replay')}"
+                )
+
+
+def bisect(store: RunStore, futures: Futures, anomaly: str, jobs: int) -> Iterator[BranchPoint]:
+    """Search for the interval in which the signature ``anomaly`` became nearly certain.
+
+    After each step, store the state with the run, and yield the point that has changed.  Errors are
+    those of ``Futures.run``.
+    """
+    limits = (BranchPoint(futures.start_ns), BranchPoint(futures.end_ns))
+    state = Bisection(anomaly=anomaly, points=limits)
+    file = futures.original.bisection
+    with (
+        scratch_dir(store) as scratch,
+        Pool(partial(_try_future, futures, scratch, anomaly), jobs) as pool,
+    ):
+        while (probe := state.next_probe()) is not None:
+            seeds = range(state.futures, state.futures + min(jobs, probe.futures_max))
+            for _, outcome in pool.imap_unordered([(probe.at_ns, seed) for seed in seeds]):
+                state = state.with_outcome(probe.at_ns, outcome)
+            with wrap_os_errors(file):
+                write_atomically(file, msgspec.json.format(msgspec.json.encode(state)) + b"\n")
+            yield state.point_at(probe.at_ns)
+
+
+def _try_future(
+    futures: Futures, scratch: Path, anomaly: str, branch: tuple[int, int]
+) -> FutureOutcome:
+    # With its later faults, a schedule that provokes the bug reliably would fail from the start.
+    with futures.run(scratch, *branch, new_faults=False) as future:
+        return outcome_of(anomaly, future.verdicts, is_complete=future.incomplete is None)
+
+
+def _deterministic_future(
+    store: RunStore, original: RunDirectory, options: RunOptions, command: str
+) -> RunResult:
+    machine = structs.replace(read_machine(original), interrupt_ns=None)
+    return make_run(store, resolve(options, machine.plan), original=machine, command=command)
