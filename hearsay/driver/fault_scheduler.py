@@ -37,6 +37,7 @@ class FaultScheduler:
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
+        self.begins_faults = True
         nodes = [f"n{number}" for number in range(options.node_count)]
         self.failover = FailoverTracker(nodes, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
@@ -46,7 +47,6 @@ class FaultScheduler:
             self._pacer = Pacer(faults, self.failover, options)
         self.queue = FaultQueue(() if self._pacer else faults)
         self._faults = faults
-        self._until_ns = options.faults_until_ns
         self._outbox = outbox
         self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
         """The step of the nemesis that is under way; ``ExpediteUndo`` is an expedited ``Undo``."""
@@ -158,7 +158,7 @@ class FaultScheduler:
         duration = self._faults[number].duration
         if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
             at = Nanos(min(now - self.start, at + SHIFT_MAX))
-        if self._until_ns is not None and now >= self._until_ns:
+        if not self.begins_faults:
             self.record_miss(number, "left out: this future has no new faults", now)
         elif now >= self.start + at + (duration or LATENESS_MAX):
             self.record_miss(number, "skipped: the previous fault took too long", now)

@@ -31,7 +31,6 @@ class DriverOptions:
         awaits_failover: False if the system has no automatic failover.
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
-        faults_until_ns: Faults that come due from this time of the clock on are left out.
     """
 
     concurrency: int
@@ -46,7 +45,6 @@ class DriverOptions:
     failover_max_ns: int = 0
     awaits_failover: bool = True
     late_faults_keep_duration: bool = False
-    faults_until_ns: int | None = None
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self

@@ -15,7 +15,7 @@ from msgspec import structs
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import wrap_os_errors, write_atomically
-from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.cluster.event import FaultBegan, JournalHeader
 from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import encode_event, read_journal
 from hearsay.library.run import make_run
@@ -81,13 +81,19 @@ class Futures:
         options = self._options.with_branch(at_ns, seed)
         if not new_faults:
             options = structs.replace(options, faults_until_ns=at_ns)
-        until = f"{at_ns / 1e9:.9f}".rstrip("0").rstrip(".")
+        until = exact_seconds(at_ns)
         command = self.original.command("replay", "--until", until, "--then", str(seed))
         store = RunStore(scratch / str(seed))
         future = self._make(store, self.original, options, command)
         self._require_same_past(future, at_ns)
         yield future
         mounts.remove_tree(store.root)
+
+    def last_fault_ns(self, future: RunResult) -> int:
+        """Return when the last of the faults that ``future`` has began in the original, or 0."""
+        faults = {it.fault for it in future.events if isinstance(it, FaultBegan)}
+        shared = (it for it in self._events if isinstance(it, FaultBegan) and it.fault in faults)
+        return max((it.time for it in shared), default=0)
 
     def _require_same_past(self, future: RunResult, at_ns: int) -> None:
         events = [it for it in future.events if not isinstance(it, JournalHeader)]
@@ -119,19 +125,25 @@ def bisect(store: RunStore, futures: Futures, anomaly: str, jobs: int) -> Iterat
     ):
         while (probe := state.next_probe()) is not None:
             seeds = range(state.futures, state.futures + min(jobs, probe.futures_max))
-            for _, outcome in pool.imap_unordered([(probe.at_ns, seed) for seed in seeds]):
-                state = state.with_outcome(probe.at_ns, outcome)
+            for _, result in pool.imap_unordered([(probe.at_ns, seed) for seed in seeds]):
+                state = state.with_outcome(probe.at_ns, *result)
             with wrap_os_errors(file):
                 write_atomically(file, msgspec.json.format(msgspec.json.encode(state)) + b"\n")
             yield state.point_at(probe.at_ns)
 
 
+def exact_seconds(time_ns: int) -> str:
+    """Return a time as the value of an option, without rounding."""
+    return f"{time_ns / 1e9:.9f}".rstrip("0").rstrip(".")
+
+
 def _try_future(
     futures: Futures, scratch: Path, anomaly: str, branch: tuple[int, int]
-) -> FutureOutcome:
+) -> tuple[FutureOutcome, int]:
     # With its later faults, a schedule that provokes the bug reliably would fail from the start.
     with futures.run(scratch, *branch, new_faults=False) as future:
-        return outcome_of(anomaly, future.verdicts, is_complete=future.incomplete is None)
+        outcome = outcome_of(anomaly, future.verdicts, is_complete=future.incomplete is None)
+        return outcome, futures.last_fault_ns(future)
 
 
 def _deterministic_future(

@@ -25,7 +25,7 @@ from hearsay.live.isolated import dispatch_update
 from hearsay.live.run import Incomplete
 from hearsay.machine.guest_init import START_NS
 from hearsay.machine.kernel import find_kernel
-from hearsay.machine.machine import HostContext, MachineJob, run_in_guest
+from hearsay.machine.machine import Branch, HostContext, MachineJob, run_in_guest
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
@@ -110,7 +110,7 @@ def run_deterministic(
     }
     if original is None:  # A replay has the original's environment, and not this one.
         listeners["attributes"] = partial(_require_same_attributes, describe_attributes(spec))
-    result = run_in_guest(job, run.path, listeners)
+    result = run_in_guest(job, run.path, listeners, _branches(run))
     with wrap_os_errors(run.path):
         record = MachineRecord(
             kernel=digest_of(find_kernel()),
@@ -144,7 +144,7 @@ def replay_until(
     if command:
         request = structs.replace(request, until_ns=until_ns, command=command)
     job = structs.replace(_job(request, run, original), until_ns=until_ns, lingers=bool(command))
-    result = run_in_guest(job, target.path, {})
+    result = run_in_guest(job, target.path, {}, _branches(run))
     if result.interrupt_ns < job.interrupt_ns:
         raise KeyboardInterrupt
     return result.value if isinstance(result.value, tuple) else None, result.digests
@@ -157,8 +157,9 @@ def _guest_request(
     system = record.system_place or record.options.system
     # It must not matter whether the schedule was planned or read: planning leaves notes.
     normalized = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
+    options = structs.replace(record.options, branches={}, faults_until_ns=None)  # See ``Branch``.
     return GuestRequest(
-        options=structs.replace(record.options, system=system, **normalized),
+        options=structs.replace(options, system=system, **normalized),
         schedule=schedules.encode(schedule).decode(),
         stop_on_violation=stop_on_violation,
     )
@@ -180,11 +181,19 @@ def _job(request: GuestRequest, run: RunDirectory, original: MachineRecord | Non
         settings=settings,
         inheritance=inheritance,
         interrupt_ns=(original and original.interrupt_ns) or FOREVER,
-        branches=tuple(
-            (at_ns, derive_rng(seed, "machine").getrandbits(64))
-            for at_ns, seed in sorted(options.branches.items())
-        ),
     )
+
+
+def _branches(run: RunDirectory) -> list[Branch]:
+    options = run.read_record().options
+    return [
+        Branch(
+            at_ns,
+            derive_rng(seed, "machine").getrandbits(64),
+            msgspec.json.encode((seed, at_ns != options.faults_until_ns)).decode(),
+        )
+        for at_ns, seed in sorted(options.branches.items())
+    ]
 
 
 def _require_same_attributes(host: dict[str, str], guest: dict[str, str]) -> None:

@@ -85,6 +85,8 @@ class LiveRun:
         self._clock = clock
         self._streams = streams
         self.watcher = watcher
+        self.before_batch: Callable[[], None] = lambda: None
+        """Called each time before the driver chooses calls and faults."""
         self._clients: dict[ProcessId, OperationClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
         self._closing: set[asyncio.Task[None]] = set()
@@ -131,6 +133,7 @@ class LiveRun:
             self._apply_effects(self._driver.start(self._clock.now(), is_live=True))
             phase: Phase | None = None
             while not self._driver.finished:
+                self.before_batch()
                 self._apply_effects(self._next_batch())
                 if self._driver.phase is not phase and self._driver.phase is not None:
                     phase = self._driver.phase
@@ -171,10 +174,10 @@ class LiveRun:
         self._preemption = work
         self._wakeup.set()
 
-    def reseed(self, seed: int) -> None:
+    def reseed(self, seed: int, *, new_faults: bool) -> None:
         """Sample all further calls, targets, link delays and file damage from ``seed``."""
         self._streams.reseed(seed)
-        self._driver.reseed(derive_rng(seed, "workload"))
+        self._driver.reseed(derive_rng(seed, "workload"), new_faults=new_faults)
 
     def record_note(self, text: str) -> None:
         """Write ``text`` into the journal."""

@@ -23,7 +23,7 @@ from hearsay.live.run import Incomplete, run_live
 from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
 from hearsay.machine.guest_init import GUEST_DIR, START_NS, send_to_host
-from hearsay.machine.machine import await_start
+from hearsay.machine.machine import Mailbox, await_start
 from hearsay.nemesis import schedule as schedules
 from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import RunOptions
@@ -90,16 +90,14 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     clock = RunClock()
     clock.origin_ns = START_NS
     run.nodes.mkdir()
+    mailbox = Mailbox()
 
     def on_begin(live: LiveRun, live_system: LiveSystem) -> None:
         # Every run sets this timer, or a replay with a command would differ from the start.
         seconds = (request.until_ns - clock.now()) / 1e9
         execute = partial(_exec_command, request.command, live_system)
-        loop = asyncio.get_running_loop()
-        loop.call_later(seconds, live.preempt, execute)
-        # A system call or a reading of the clock for each branch would change the past.
-        for at_ns, seed in request.options.branches.items():
-            loop.call_at((START_NS + at_ns) / 1e9, live.reseed, seed)
+        asyncio.get_running_loop().call_later(seconds, live.preempt, execute)
+        live.before_batch = partial(_take_branch, mailbox, live)
 
     live = partial(
         run_live,
@@ -119,6 +117,12 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     except _ExecFinished as finished:
         output, code = finished.args
         return output, code
+
+
+def _take_branch(mailbox: Mailbox, live: LiveRun) -> None:
+    if message := mailbox.take():
+        seed, new_faults = msgspec.json.decode(message)
+        live.reseed(seed, new_faults=new_faults)
 
 
 async def _exec_command(command: str, live_system: LiveSystem) -> NoReturn:

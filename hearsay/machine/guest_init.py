@@ -22,11 +22,13 @@ from pathlib import Path
 from typing import IO, Any, Final, NoReturn
 
 SHARED_DIR: Final = Path("/run/door")
-"""The one folder of the host that can be written.  It has the next three files."""
+"""The one folder of the host that can be written.  It has the next files."""
 JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".news", ".interrupt"
+BRANCHES_FILE: Final = ".branches"
 OUTPUT_FILE: Final = "output.log"
 GUEST_DIR: Final = Path("/run/hearsay")
 """The worker's folder, in memory.  It is copied to ``SHARED_DIR`` at the end."""
+MAILBOX: Final = Path("/run/mailbox")
 
 START_NS: Final = 60 * 10**9
 """The work begins at this reading of the monotonic clock, however long its imports took."""
@@ -36,6 +38,7 @@ _TICK_NS: Final = 100_000_000
 _MODULE_PARAMS: Final = Path("/sys/module/seeded/parameters")
 _WAKE_SIGNALS: Final = (signal.SIGCHLD, signal.SIGUSR1)
 _SIOCSIFFLAGS, _IFF_UP, _RB_POWER_OFF = 0x8914, 1, 0x4321FEDC
+_MAILBOX_BYTES: Final = 4096
 _RNDRESEEDCRNG: Final = 0x5207
 _ENTROPY_SKIPS_MAX: Final = 4096
 _CHUNK_BYTES: Final = 1 << 22
@@ -88,6 +91,8 @@ def _start_worker(job: dict[str, Any]) -> int:
     user, group = job["user"], job["group"]
     GUEST_DIR.mkdir()
     os.chown(GUEST_DIR, user, group)
+    MAILBOX.write_bytes(bytes(_MAILBOX_BYTES))
+    os.chown(MAILBOX, user, group)
     with suppress(KeyError):  # Java would look through the files of the host's own JVMs.
         _mount("tmpfs", f"/tmp/hsperfdata_{pwd.getpwuid(user).pw_name}", f"mode=755,uid={user}")  # noqa: S108
     pid = os.fork()
@@ -129,13 +134,14 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
 
     An interruption comes at any time, but takes effect at a tick, so that a replay can repeat it.
     """
+    branches = json.loads((SHARED_DIR / BRANCHES_FILE).read_bytes())
     if not _wait(worker, START_NS):
         return False
     for name, value in job["knobs"].items():
         (_MODULE_PARAMS / name).write_text(str(value))
     now_ns = _TICK_NS
     is_interrupted = False
-    while _advance(worker, min(now_ns, job["until_ns"]), job["branches"]):
+    while _advance(worker, min(now_ns, job["until_ns"]), branches):
         if now_ns >= job["until_ns"]:
             return True
         send_to_host("time", now_ns)
@@ -149,13 +155,15 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
     return False
 
 
-def _advance(worker: int, until_ns: int, branches: list[list[int]]) -> bool:
+def _advance(worker: int, until_ns: int, branches: list[list[Any]]) -> bool:
     """Do what ``_wait`` does for a time of the job, and take the ``branches`` on the way."""
     while branches and branches[0][0] < until_ns:
-        at_ns, seed = branches.pop(0)
+        at_ns, seed, message = branches.pop(0)
         if not _wait(worker, START_NS + at_ns):
             return False
         _reseed(seed)
+        with MAILBOX.open("r+b") as mailbox:
+            mailbox.write(f"{message}\0".encode())
     return _wait(worker, START_NS + until_ns)
 
 

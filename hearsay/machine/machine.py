@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import gc
 import importlib.util
+import mmap
 import os
 import pickle
 import signal
@@ -18,12 +19,12 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import IO, Any, Final, Self
+from typing import IO, Any, Final, NamedTuple, Self
 
 import msgspec
 from msgspec import Struct, structs
@@ -36,11 +37,13 @@ from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import FOREVER
 from hearsay.machine import guest_init
 from hearsay.machine.guest_init import (
+    BRANCHES_FILE,
     EVENTS_FILE,
     GUEST_DIR,
     INTERRUPT_FILE,
     JOB_FILE,
     LENGTH_PREFIX,
+    MAILBOX,
     OUTPUT_FILE,
     SHARED_DIR,
     START_NS,
@@ -93,7 +96,6 @@ class MachineJob(Struct, frozen=True, kw_only=True):
             happens.
         interrupt_ns: The function gets SIGINT then.
         until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
-        branches: Pairs of a time and a 64-bit seed, in order.  The machine is reseeded then.
     """
 
     function: str
@@ -103,7 +105,18 @@ class MachineJob(Struct, frozen=True, kw_only=True):
     interrupt_ns: int = FOREVER
     until_ns: int = FOREVER
     lingers: bool = False
-    branches: tuple[tuple[int, int], ...] = ()
+
+
+class Branch(NamedTuple):
+    """At ``at_ns``, the machine gets a new 64-bit ``seed``, and the ``Mailbox`` a short message.
+
+    This is no part of the job, because the worker must not hold it earlier: that would move its
+    objects in memory, and what gRPC does depends on their addresses.
+    """
+
+    at_ns: int
+    seed: int
+    message: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -151,11 +164,15 @@ def _available_memory_bytes() -> int:
 
 
 def run_in_guest(
-    job: MachineJob, directory: Path, listeners: Mapping[str, Callable[[Any], None]]
+    job: MachineJob,
+    directory: Path,
+    listeners: Mapping[str, Callable[[Any], None]],
+    branches: Sequence[Branch] = (),
 ) -> JobResult:
     """Do ``job``, and put its files into ``directory``.  SIGINT and SIGTERM are passed on to it.
 
     ``listeners`` get the messages of ``send_to_host``, by their kind; "time" is the virtual time.
+    ``branches`` are in order of time.
 
     Raises:
         EnvironmentFailure: The machine has crashed or run out of memory, or a program spins.
@@ -167,6 +184,7 @@ def run_in_guest(
         stack.callback(_clean_up, directory)
         with wrap_os_errors(directory):
             (directory / JOB_FILE).write_bytes(_encode_job(job))
+            (directory / BRANCHES_FILE).write_bytes(msgspec.json.encode(branches))
             (directory / OUTPUT_FILE).touch()
             events = stack.enter_context((directory / EVENTS_FILE).open("w+b"))
         stack.enter_context(handling_signals(lambda _: (directory / INTERRUPT_FILE).touch()))
@@ -314,7 +332,7 @@ def _digests(opened: Path) -> dict[str, str]:
 
 
 def _clean_up(directory: Path) -> None:
-    for name in (JOB_FILE, EVENTS_FILE, INTERRUPT_FILE, _OPENED_FILES_LOG):
+    for name in (JOB_FILE, BRANCHES_FILE, EVENTS_FILE, INTERRUPT_FILE, _OPENED_FILES_LOG):
         (directory / name).unlink(missing_ok=True)
     mounts.remove_tree(directory / ".machine")
     with suppress(OSError):
@@ -366,6 +384,20 @@ def work() -> None:
         send_to_host("error", picklable_error(error))
     flush_output()
     os._exit(0)  # A user's threads must not keep the machine running.
+
+
+class Mailbox:
+    """Shared memory in which the worker finds the message of a ``Branch`` without a system call."""
+
+    def __init__(self) -> None:
+        with MAILBOX.open("r+b") as file:
+            self._memory = mmap.mmap(file.fileno(), 0)
+
+    def take(self) -> bytes:
+        """Return the latest message, once; else nothing."""
+        if message := self._memory[: self._memory.find(b"\0")]:
+            self._memory[0] = 0
+        return message
 
 
 def await_start() -> None:

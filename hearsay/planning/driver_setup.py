@@ -72,7 +72,6 @@ def make_driver(
             failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
             late_faults_keep_duration=options.fault_time is not None,
-            faults_until_ns=options.faults_until_ns,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script

@@ -9,7 +9,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
-from hearsay.base.units import MS, Nanos
+from hearsay.base.units import MS
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace
@@ -99,20 +99,18 @@ def narrative_of(
 def narrative_between(
     run: RunDirectory, begin_ns: int, end_ns: int, proof: Collection[int]
 ) -> Narrative:
-    """Return the run's log in and near an interval; ``proof`` has the operations to mark.
+    """Return the run's log of an interval, and the faults and operations of ``proof`` near it.
 
     Errors are those of ``read_run_log``.
     """
-    lines = [
+    near = (
         replace(it, is_proof=it.op in proof)
         for it in read_run_log(run)
         if begin_ns - MARGIN_NS <= it.at <= end_ns + MARGIN_NS
-    ]
-    for at_ns, text in ((begin_ns, "the interval begins"), (end_ns, "the interval ends")):
-        lines.append(LogLine(at=Nanos(at_ns), source="", who="", text=text))
+    )
     return Narrative(
         f"What happened from {format_seconds(begin_ns)} to {format_seconds(end_ns)}",
-        tuple(sorted(lines, key=attrgetter("at"))),
+        tuple(it for it in near if begin_ns <= it.at <= end_ns or _is_essential(it)),
     )
 
 
@@ -129,7 +127,7 @@ def abridged(narrative: Narrative) -> Narrative:
 
 
 def _is_essential(line: LogLine) -> bool:
-    return line.is_proof or line.source in ("faults", "run", "")
+    return line.is_proof or line.source in ("faults", "run")
 
 
 def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:

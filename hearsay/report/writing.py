@@ -16,6 +16,7 @@ from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
+from hearsay.checker.signature import by_signature
 from hearsay.checker.stalls import STALLS
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
@@ -27,7 +28,6 @@ from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
 from hearsay.report.narrative import abridged, narrative_between, narrative_of
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
-from hearsay.report.payload import evidence_of
 from hearsay.report.wording import printable
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
@@ -197,7 +197,8 @@ def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None,
         bisection = read_json(run.bisection, Bisection)
         if (interval_ns := bisection.interval_ns()) is None:
             return bisection, None
-        proof = evidence_of(analysis.verdict)
+        found = {str(name): it for name, it in by_signature(analysis.verdicts).items()}
+        proof = {op for it in found.get(bisection.anomaly, ()) for op in it.evidence}
         return bisection, abridged(narrative_between(run, *interval_ns, proof))
     except (BadInput, HistoryError) as error:
         raise ReportError(str(error)) from error

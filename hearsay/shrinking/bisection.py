@@ -46,12 +46,17 @@ def outcome_of(
 
 
 class BranchPoint(Struct, frozen=True):
-    """The outcomes of the futures that branch off at one time of the journal."""
+    """The outcomes of the futures that branch off at one time of the journal.
+
+    ``last_fault_ns`` is when the last of their faults struck in the original.  That is after
+    ``at_ns`` if its injection was under way; an interval that ends here is extended to it.
+    """
 
     at_ns: int
     failed: int = 0
     passed: int = 0
     inconclusive: int = 0
+    last_fault_ns: int = 0
 
     @property
     def decided(self) -> int:
@@ -88,9 +93,13 @@ class Bisection(Struct, frozen=True, kw_only=True):
     def is_finished(self) -> bool:
         return self._needed() is None
 
-    def with_outcome(self, at_ns: int, outcome: FutureOutcome) -> Self:
+    def with_outcome(self, at_ns: int, outcome: FutureOutcome, last_fault_ns: int = 0) -> Self:
         point = self.point_at(at_ns)
-        point = structs.replace(point, **{outcome: getattr(point, outcome) + 1})
+        point = structs.replace(
+            point,
+            last_fault_ns=max(point.last_fault_ns, last_fault_ns),
+            **{outcome: getattr(point, outcome) + 1},
+        )
         points = {it.at_ns: it for it in (*self.points, point)}
         return structs.replace(self, points=tuple(points[at] for at in sorted(points)))
 
@@ -109,7 +118,8 @@ class Bisection(Struct, frozen=True, kw_only=True):
         begin, end = self._bounds()
         if not self.is_finished or begin < 0 or end == len(self.points):
             return None
-        return self.points[begin].at_ns, self.points[end].at_ns
+        last = self.points[end]
+        return self.points[begin].at_ns, max(last.at_ns, last.last_fault_ns)
 
     def describe(self) -> str:
         """Return the result as a sentence."""
@@ -118,12 +128,12 @@ class Bisection(Struct, frozen=True, kw_only=True):
             return f"The bisection is incomplete: {self.point_at(probe.at_ns).describe()}."
         if begin < 0:
             return f"The failure needs no planned fault: {self.points[0].describe()}."
-        if end == len(self.points):
+        if (interval_ns := self.interval_ns()) is None:
             return f"The failure was never certain: {self.points[-1].describe()}."
         first, last = self.points[begin], self.points[end]
         return (
-            f"The failure became nearly certain between {format_seconds(first.at_ns)} and"
-            f" {format_seconds(last.at_ns)}: {first.failed} of {first.decided} futures fail"
+            f"The failure became nearly certain between {format_seconds(interval_ns[0])} and"
+            f" {format_seconds(interval_ns[1])}: {first.failed} of {first.decided} futures fail"
             f" before, and {last.failed} of {last.decided} after."
         )
 

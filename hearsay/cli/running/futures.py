@@ -18,7 +18,7 @@ from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.running.deterministic import parse_until_ns
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.library.futures import Futures, bisect
+from hearsay.library.futures import Futures, bisect, exact_seconds
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run_result import analyze_run
 from hearsay.library.shrink import scratch_dir
@@ -106,7 +106,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     result = analyze_run(runs, run, budget_of(CHECK_SECONDS, CheckProgress()))
     console.print(f"report  {result.report or result.no_report}")
     if (interval_ns := bisection.interval_ns()) is not None:
-        begin, end = (f"{it / 1e9:.3f}" for it in interval_ns)
+        begin, end = map(exact_seconds, interval_ns)
         console.print(f"log     {run.command('log', '--from', begin, '--to', end)}")
     return ExitCode.INVALID if bisection.is_finished else ExitCode.INCONCLUSIVE
 

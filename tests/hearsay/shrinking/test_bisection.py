@@ -61,6 +61,12 @@ def test_no_interval_is_made_up(share: float, inconclusive: float, message: str)
     assert message in found.describe()
 
 
+@pytest.mark.parametrize(("fault_ns", "end_ns"), [(5, 20), (25, 25)])
+def test_the_interval_includes_an_injection_that_was_under_way(fault_ns: int, end_ns: int) -> None:
+    state = Bisection(anomaly="a", points=(BranchPoint(10, passed=4), BranchPoint(20, failed=7)))
+    assert state.with_outcome(20, "failed", fault_ns).interval_ns() == (10, end_ns)
+
+
 def test_only_the_same_signature_fails_and_only_a_checked_future_passes() -> None:
     invalid = {"checker": invalid_report().verdict}
     assert outcome_of(signatures(invalid)[0], invalid, is_complete=False) == "failed"
