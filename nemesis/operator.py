@@ -45,10 +45,12 @@ class Operator(NodeHooks):
 
     Attributes:
         removed: The nodes that may be out of the cluster, and whether they certainly are.
+        transfer_timeout_s: How long a transfer waits for another leader.  It holds up other faults.
     """
 
     def __init__(self, nodes: Nodes) -> None:
         self.removed: Final[dict[str, bool]] = {}
+        self.transfer_timeout_s = TRANSFER_TIMEOUT_S
         self._nodes = nodes
         self._guarded = nodes.guarded
         self._active: dict[tuple[str, NodeId], _ActiveFault] = {}
@@ -177,7 +179,7 @@ class Operator(NodeHooks):
             return evidence
         if before == target:
             return Evidence(f"{target} was the leader already", effect=False)
-        expired = loop_deadline(TRANSFER_TIMEOUT_S)
+        expired = loop_deadline(self.transfer_timeout_s)
         while (leader := await self._nodes.leader()) in (None, before) and not expired():
             await pause(_LEADER_INTERVAL_S)
         if leader == target:

@@ -109,17 +109,19 @@ def plan(
     # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
     templates = [catalogue.templates(kind, nodes) for kind in ordered]
+    has_sequences = is_paced and at_once > 1 and len(templates) <= KINDS_MAX
     steps: list[TimedFault] = []
     for _ in range(at_once if templates else 0):
         cycles = [
-            _shuffled_cycle(rng, kind_templates, leader_first=leader_first)
+            # A short run has only one sequence, which must not always be about the leader.
+            _shuffled_cycle(rng, kind_templates, leader_first=leader_first and not has_sequences)
             for kind_templates in templates
         ]
         windows = _sample_windows(rng, until_ns, timing)
         interleaved = _interleave(rng, cycles)
         if is_paced and windows[0][0] == timing.first_ns:  # Else the run is too short to wait in.
             last_ns = until_ns - int(scale * timing.tail_ns)
-            if at_once > 1 and len(templates) <= KINDS_MAX:
+            if has_sequences:
                 steps = SequenceSampler(
                     rng=rng,
                     templates=interleaved,

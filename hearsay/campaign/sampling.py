@@ -154,8 +154,8 @@ _FAULT_MIXES: Final = (
     _FaultMix(3, ("power", "kill"), preferred={**_OVERLAPPING, **_SINGLE_NODE}),
     _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
     _FaultMix(2.5, extra=1, always=_SERIAL),
-    _FaultMix(24, ("partition:isolate",), skips=2, is_short=True, keys=15, always=_BURSTS),
-    _FaultMix(16, ("membership:transfer", "partition"), skips=1, always=_OVERLAPPING),
+    _FaultMix(15, ("partition:isolate",), skips=1, is_short=True, keys=15, always=_BURSTS),
+    _FaultMix(27, ("membership:transfer", "partition:isolate"), skips=2, always=_OVERLAPPING),
     _FaultMix(22, ("kill:all", "kill"), skips=2, always=_ROTATING),
     _FaultMix(
         8, ("partition:slow", "pause", "membership:transfer"), skips=1, keys=15, always=_BURSTS

@@ -33,7 +33,7 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.driver_setup import actual_schedule, make_driver
-from hearsay.planning.faults import describe_omitted_faults
+from hearsay.planning.faults import describe_omitted_faults, scale_of
 from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import with_network
@@ -246,6 +246,7 @@ def _make_live_system(
         faults=[step.fault for step in schedule.steps],
         messages=run.messages,
     )
+    live_system.operator.transfer_timeout_s *= scale_of(options)
     live_system.guarded.shapes = shapes_of(workload.answers)
     live_system.polling.on_poll = partial(append_poll, run.polls)
     return live_system

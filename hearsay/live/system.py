@@ -150,7 +150,7 @@ class LiveSystem:
     def _attach_injectors(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)
-        self._operator = operator = Operator(nodes)
+        self.operator = operator = Operator(nodes)
         self.disks = Disks(
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
@@ -225,7 +225,7 @@ class LiveSystem:
         await wait_all(client.close() for connections in pending for client in connections.values())
         if self.nodes.is_set_up:
             await self._links.heal()
-            await self._operator.close()
+            await self.operator.close()
             await self.guarded.teardown(self.nodes.all)
         try:
             await self.nodes.close()
@@ -403,7 +403,7 @@ class LiveSystem:
         leader = self.polling.leader()
         if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
             return []
-        members = set(self.names).difference(self._permanently_down(), self._operator.removed)
+        members = set(self.names).difference(self._permanently_down(), self.operator.removed)
         return self.polling.lag.lagging(members, leader)
 
     # --- watching --------------------------------------------------------------

@@ -78,7 +78,7 @@ def plan_faults(
             until,
             timing=timing or fixed,
             is_paced=timing is None and fixed is None,
-            scale=pace_scale(round(1e9 * (options.failover_time_s or 0))),
+            scale=scale_of(options),
             leader_first=leader_first,
             at_once=at_once,
             at_events=options.at_events,
@@ -86,6 +86,11 @@ def plan_faults(
         )
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadOption("--faults", str(error)) from error
+
+
+def scale_of(options: RunOptions) -> float:
+    """Return the factor, at most 1, by which ``--failover-time`` shortens faults and waits."""
+    return pace_scale(round(1e9 * (options.failover_time_s or 0)))
 
 
 def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
