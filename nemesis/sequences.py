@@ -24,7 +24,14 @@ from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, Partition, ResetConnections, Shun
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.follow_ups import add_follow_up, recovery_trigger
-from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, faults_of, steps_of
+from hearsay.nemesis.kinds import (
+    FaultSeries,
+    FaultTemplate,
+    faults_of,
+    names_in,
+    steps_of,
+    without_variant,
+)
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import (
     All,
@@ -93,13 +100,15 @@ class SequenceSampler:
     def _rounds(self) -> Iterator[list[TimedFault]]:
         """Yield one round after another, each with times that count from its own start."""
         rotating = self._rotating_faults()
+        families = {without_variant(names_in(templates)[0]) for templates in self.kinds}
+        # A rotation may fill a short run, so it comes first only if it keeps out no other kind.
+        if rotating and self._interrupts_recovery and len(families) == 1:
+            yield self._rotation(rotating[0])
         while True:
-            if rotating and self._interrupts_recovery:
-                yield self._rotation(rotating[0])
             groups = self._sample_groups()
             for _ in range(self.rng.randint(*_ROUNDS)):
                 yield self._round(groups)
-            if rotating and self.rng.random() < _ROTATION_SHARE:
+            if rotating and (self._interrupts_recovery or self.rng.random() < _ROTATION_SHARE):
                 yield self._rotation(self.rng.choice(rotating))
 
     def _sample_groups(self) -> list[list[FaultTemplate]]:
@@ -148,10 +157,11 @@ class SequenceSampler:
                 lasting += steps_of(template, at_ns, 0)
                 at_ns += self._sample_ns(_ACTIVE_MS if template is group[-1] else _OVERLAP_MS)
         holds = self.rng.random() > _BRIEF_SHARE
-        steps += (
-            self._last_until(step, at_ns + self._sample_ns(_RACE_MS), holds=holds)
-            for step in lasting
-        )
+        self.rng.shuffle(lasting)
+        # A system's own fault can be undone only when its node is back.
+        for step in sorted(lasting, key=lambda it: isinstance(it.fault, Custom)):
+            at_ns += self._sample_ns(_RACE_MS)
+            steps.append(self._last_until(step, at_ns, holds=holds))
         return sorted(steps, key=lambda step: step.at_ns)
 
     def _rotating_faults(self) -> list[Kill | Pause | Isolate]:

@@ -19,11 +19,12 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import MalformedSchedule, NoTarget
 from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.inject import inject
-from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, names_in
+from hearsay.nemesis.kinds import FAULT_KINDS, SAMPLE_NODES, FaultKind, fixed_templates, names_in
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import TimedFault, check_against_cluster
 from hearsay.nemesis.target import Held, Lagging, Leader, Named, Released, Victim
@@ -108,6 +109,25 @@ def test_kills_rotate_only_if_the_system_survives_without_a_majority(
         assert again.when is not None
         assert again.fault == first.fault == Kill(Named(again.when.nodes))
         assert second.at_ns < first.end_ns < again.at_ns < third.at_ns < second.end_ns
+
+
+def test_a_rotation_does_not_crowd_out_other_kinds() -> None:
+    for seed in range(20):
+        steps = planned(seed, "kill", "pause", at_once=3, at_events=True)
+        assert {kind_of(step.fault) for step in steps[:2]} == {"kill", "pause"}
+
+
+def test_a_fault_of_the_system_is_undone_after_those_that_stop_its_node() -> None:
+    own = Custom(Leader(), "drain")
+    catalogue = Catalogue(kinds={**FAULT_KINDS, "drain": FaultKind("", fixed_templates(own))})
+    margins_ns = [
+        outer.end_ns - step.end_ns
+        for steps in (planned(seed, "kill", "drain", catalogue=catalogue) for seed in range(10))
+        for step in steps
+        for outer in active_at(step, steps)
+        if outer.fault == own and isinstance(step.fault, Kill)
+    ]
+    assert min(margins_ns) >= 0
 
 
 class Replicas(FakeSystem):
