@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Annotated, Any, Final, TypeAlias
 
 import msgspec
 
@@ -182,6 +182,8 @@ class Campaign:
         variants: Values of your options, by the option's name: ``{"compaction": (10, 1000)}``.
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
         nodes: The numbers of nodes beside the default; shrinking tries them, too.
+        clients_max: The number of clients in runs with bursts of calls.  Lower it if your nodes
+            accept fewer connections; Hearsay needs a few more for ``ready`` and ``status``.
         tolerates: Returns whether the guarantee holds under a kind of fault.  For a system that
             never syncs it is ``lambda kind: kind != "power"``.  What it says about a kind ("clock")
             holds for the kind's variants, unless it singles one out ("clock:rate").
@@ -189,6 +191,7 @@ class Campaign:
 
     variants: Mapping[str, Sequence[object]] = field(default_factory=dict)
     nodes: Sequence[int] = ()
+    clients_max: int = 90
     tolerates: Callable[[str], bool] = lambda _: True
 
     def __post_init__(self) -> None:
@@ -204,6 +207,7 @@ class Campaign:
         sizes = require_tuple("Campaign.nodes", self.nodes)
         if not all(type(size) is int and size > 0 for size in sizes):
             raise ValueError(f"Campaign.nodes is {sizes!r}, not a tuple of numbers of nodes")
+        _require_types(self, clients_max=Annotated[int, msgspec.Meta(ge=1, le=1_000)])
         if not callable(self.tolerates):
             raise TypeError(f"Campaign.tolerates is {self.tolerates!r}, not a function of a kind")
 

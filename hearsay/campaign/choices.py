@@ -21,7 +21,6 @@ from hearsay.campaign.sampling import (
     KEYS,
     LONG_TIMEOUT_MS,
     MACHINE_PREFIX,
-    MANY_CLIENTS,
     NO_FAULTS,
     NODES,
     RATE,
@@ -140,6 +139,7 @@ class _ChoicesBuilder:
             has_pool=bool(self._fault_pool),
             conflicts=tuple(conflicts),
             contended=tuple(filter(self._has_many_keys, workloads)),
+            burst_clients=self._burst_clients(),
             shares_nodes=overrides(self._system, "address"),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
         )
@@ -229,7 +229,6 @@ class _ChoicesBuilder:
 
     def _client_choices(self) -> dict[str, tuple[str, ...]]:
         default_ms = self._options.operation_timeout_ms
-        entry = SYSTEMS.get(self._options.system)
         # With less time than its own default, a slow system would seem to hang.
         timeouts_ms = [max(default_ms, LONG_TIMEOUT_MS), default_ms]
         if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
@@ -241,14 +240,21 @@ class _ChoicesBuilder:
         if any(word in guarantee for word in _STICKY_GUARANTEES):
             self._excluded[f"{guarantee} holds only at one node"].append("roaming clients")
             routings = []
-        # Such programs are exercises, not databases; a flood would only starve them.
-        is_exercise = entry is not None and entry.has_one_workload
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
-            RATE: _RATES_HZ[:1] if is_exercise else _RATES_HZ,
-            CONCURRENCY: () if is_exercise or self._fault_pool else (DEFAULT, MANY_CLIENTS),
+            RATE: _RATES_HZ[:1] if self._is_exercise() else _RATES_HZ,
             CLIENTS: tuple(routings),
         }
+
+    def _is_exercise(self) -> bool:
+        """Return whether the nodes are exercises, not databases; a flood would only starve them."""
+        entry = SYSTEMS.get(self._options.system)
+        return entry is not None and entry.has_one_workload
+
+    def _burst_clients(self) -> int:
+        clients = self._system.campaign.clients_max
+        may_vary = self._may_vary(CONCURRENCY) and not self._is_exercise()
+        return clients if may_vary and clients > self._options.concurrency else 0
 
     def _machine_choices(self) -> dict[str, tuple[str, ...]]:
         given = {name.replace("_", "-") for name in self._options.machine}

@@ -48,8 +48,6 @@ DEFAULT: Final = "(default)"
 NO_FAULTS: Final = "none"
 LONG_TIMEOUT_MS: Final = FaultTiming().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
-MANY_CLIENTS: Final = "90"
-"""With so many clients, dozens are idle and ready for a burst.  Servers often allow only 100."""
 
 _RUN_DURATIONS_S: Final = (18, 18, 26, 18, 26, 45)
 """The lengths of a mix's runs, in turn; ``run_durations`` lengthens them for a slow system."""
@@ -66,7 +64,8 @@ class Choices(Struct, frozen=True, kw_only=True):
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
         has_pool: True if the user has named ``kinds``; the first is then part of every mix.
         conflicts: Pairs of values that no run can have together.
-        contended: The workloads that can be told to use fewer keys.
+        contended: The workloads that can be told how many keys to use.
+        burst_clients: The number of clients in runs with bursts; 0 for the usual one.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
         left_out: What is never tried, by the reason for that.
     """
@@ -79,6 +78,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     has_pool: bool = False
     conflicts: tuple[tuple[OptionValue, OptionValue], ...] = ()
     contended: tuple[str, ...] = ()
+    burst_clients: int = 0
     shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
 
@@ -126,7 +126,8 @@ _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
 _LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
-_BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, CONCURRENCY: MANY_CLIENTS, RATE: "30"}
+# At a low rate, most of the many clients are idle, and ready for a burst.
+_BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, RATE: "30"}
 _ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100"}
 _FAULT_FREE: Final = _FaultMix(
     6, is_short=True, keys=2, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"}
@@ -215,7 +216,7 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
             lists["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
             scalars[name] = text
-        elif (name, text) not in _SERIAL.items() and text != DEFAULT:
+        elif (name, text) not in _SERIAL.items():
             scalars[name] = True if name == AT_EVENTS else int(text)
     if fault_time := fixed.get("fault_time"):
         needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
@@ -278,6 +279,8 @@ class _Sampler:
         self._pair_counts.update(permutations(chosen, 2))
         time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] // (2 if mix.is_short else 1)
         sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
+        if mix.always is _BURSTS and self._choices.burst_clients:
+            sampled[CONCURRENCY] = str(self._choices.burst_clients)
         if mix.keys and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = str(mix.keys)
         return sampled
@@ -334,5 +337,5 @@ class _Sampler:
 def _rarity(name: str, rank: int) -> float:
     """Return how many times less often a value is tried than the first one of its option."""
     # Workloads are many, and each sees other anomalies.  Other sizes and rates cost more.
-    exponent = {WORKLOAD: 0.7, TIMEOUT: 0.3, NODES: 1.7, RATE: 1.5, CONCURRENCY: 3.5}.get(name, 1.2)
+    exponent = {WORKLOAD: 0.7, TIMEOUT: 0.3, NODES: 1.7, RATE: 1.5}.get(name, 1.2)
     return float((rank + 1) ** exponent)

@@ -96,6 +96,21 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
         check_task(task)
 
 
+def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
+    tasks = random_tasks("etcd", 20, workload="register")
+    assert kinds(tasks[:8]) >= {"membership", "compact", "defragment", "snapshot"}
+    overlapping = [task for task in tasks if task.given_options.get("at_once")]
+    assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
+
+
+@pytest.mark.parametrize(("limit", "counts"), [("", {None, 90}), ("clients_max=8", {None})])
+def test_bursts_get_as_many_clients_as_the_system_accepts(
+    tmp_path: Path, limit: str, counts: set[int | None]
+) -> None:
+    tasks = random_tasks(system_in(tmp_path, PLAIN.replace("()", f"({limit})")), 20)
+    assert values(tasks, "concurrency") == counts
+
+
 def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
     system, file = system_in(tmp_path, PLAIN), tmp_path / "nightly.toml"
     matrix = f'world = "live"\nrandomize = true\nsystem = "{system}"\nseeds = "7..46"'
