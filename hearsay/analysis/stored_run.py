@@ -146,6 +146,7 @@ def analyze(
             impact_of(cluster_events, history, nodes, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
             assertions=assertions,
+            assertion_warning="".join(malformed),
         )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())

@@ -137,6 +137,8 @@ def warnings(summary: Summary) -> list[str]:
         for coverage in summary.coverage
         for value, reason in coverage.dropped.items()
     ]
+    if summary.impact.assertion_warning:
+        lines.append(f"a run {summary.impact.assertion_warning}")
     return [f"warning: {line}" for line in lines]
 
 

@@ -8,8 +8,8 @@ import random
 import resource
 import signal
 import threading
-from collections.abc import Callable
-from contextlib import AsyncExitStack, ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
@@ -127,6 +127,7 @@ async def run_live(
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
             JournalWriter(run.journal, journal_header(options, schedule)) as journal,
+            _journaling_last_assertions(live_system, journal, clock),
             LoopErrors() as errors,
         ):
             notes = describe_omitted_faults(options, spec.catalogue)
@@ -156,9 +157,8 @@ async def run_live(
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
                 journal.write(*observer.warnings())
-            live_system.report_failed_assertions()  # The nodes have written their last lines.
         live_system.guarded.raise_user_error()
-    except HarnessInterference as error:
+    except (HarnessInterference, _FailedAtStart) as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)
     except NeedsHosts as error:
         raise BadOption("--system", str(error)) from error
@@ -175,6 +175,26 @@ async def run_live(
     if abort_reason is None:
         return None
     return Incomplete(abort_reason, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+
+
+class _FailedAtStart(Exception):
+    """The system did not start, and has violated an assertion; so the run can be checked."""
+
+
+@contextmanager
+def _journaling_last_assertions(
+    live_system: LiveSystem, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal the violations that are found when the nodes have ended."""
+    try:
+        yield
+    except (LiveError, EnvironmentFailure) as error:
+        has_begun = live_system.on_failed_assertion is not None
+        if has_begun or not (violations := live_system.assertions.new_violations()):
+            raise
+        journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
+        raise _FailedAtStart(str(error)) from error
+    live_system.report_failed_assertions()
 
 
 def _store_actual_schedule(spec: RunSpec, run: RunDirectory, driver: Driver) -> None:

@@ -130,7 +130,7 @@ class LiveSystem:
         )
         self.nodes.on_start = self.events.on_node_start
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
-        self._assertions = AssertionFiles()
+        self.assertions = AssertionFiles()
         self._attach_injectors(faults, rng)
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
@@ -157,7 +157,7 @@ class LiveSystem:
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
-        nodes.hooks = (self._assertions, operator, self.disks, self._supervisors, *network_hooks)
+        nodes.hooks = (self.assertions, operator, self.disks, self._supervisors, *network_hooks)
         roles = nodes_by_role(system)
         self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
         self.controls = Controls(
@@ -232,7 +232,7 @@ class LiveSystem:
         finally:
             self._supervisors.close()
             self.disks.close()
-            self._assertions.close()
+            self.assertions.close()
             await self.guarded.close()
             self._logging.close()
             self.release_ports()
@@ -421,7 +421,7 @@ class LiveSystem:
     def report_failed_assertions(self) -> None:
         """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""
         if self.on_failed_assertion is not None:
-            for node, assertion in self._assertions.new_violations():
+            for node, assertion in self.assertions.new_violations():
                 self.on_failed_assertion(node, assertion)
 
     async def _report_alarms(self) -> None:

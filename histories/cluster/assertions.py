@@ -23,14 +23,14 @@ _BANNER: Final = re.compile(rf'[^{{]*/n\d+\.\d+{re.escape(ASSERTIONS_SUFFIX)}"')
 class Location(Struct, frozen=True, kw_only=True):
     """Where an assertion is in the source code, as far as the SDK knows."""
 
-    file: str | None = None
-    begin_line: int | None = None
-    function: str | None = None
+    file: Any = None
+    begin_line: Any = None
+    function: Any = None
 
     def __str__(self) -> str:
         line = f":{self.begin_line}" if self.begin_line else ""
         function = f", in {self.function}" if self.function else ""
-        return f"{self.file}{line}{function}" if self.file else self.function or ""
+        return f"{self.file}{line}{function}" if self.file else str(self.function or "")
 
 
 class Assertion(Struct, frozen=True, kw_only=True):
@@ -86,6 +86,8 @@ def parse_assertion(line: bytes) -> Assertion | None:
     text = line.lstrip(b"\0").decode(errors="replace").strip()
     try:
         record = json.loads(text or "{}")  # Unlike msgspec, this accepts NaN among the details.
+        # A lone surrogate could not be written to the journal.
+        record = json.loads(json.dumps(record, ensure_ascii=False).encode(errors="replace"))
         return msgspec.convert(record, _Record).antithesis_assert
     except (msgspec.ValidationError, RecursionError) as error:
         raise ValueError(str(error)) from error

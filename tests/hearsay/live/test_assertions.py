@@ -83,6 +83,12 @@ class FailsLast(SetsOnDisk):
         nodes[0].directory.with_name("n0.1.assertions").write_text(violation("late"))
 
 
+class FailsFirst(SetsOnDisk):
+    def command(self, node: Node) -> list[str]:
+        del node
+        return ["sh", "-c", f'printf %s "$0" > ${OUTPUT_ENV_VAR}; exit 1', violation("early")]
+
+
 def violation(message: str, details: object = None) -> str:
     kind = {"assert_type": "always", "display_type": "Always", "must_hit": True}
     result = {"hit": True, "condition": False, "message": message, "details": details}
@@ -153,6 +159,13 @@ def test_a_malformed_line_gets_a_warning_unless_it_is_torn(output: Path, line: s
     assert messages(AssertionFollower(output)) == ["a"]
 
 
+def test_odd_texts_and_locations_do_not_hide_a_violation(output: Path) -> None:
+    location = '"location": {"file": "a.c", "begin_line": "12"}, "hit"'
+    output.write_text(violation("key \udc80").replace('"hit"', location))
+    (found,) = AssertionFollower(output).new_violations()
+    assert (found.message, str(found.location)) == ("key ?", "a.c:12")
+
+
 def test_an_assertion_came_true_if_it_did_in_any_run() -> None:
     total = Impact(assertions={"a": True, "b": False}) + Impact(assertions={"a": False, "c": True})
     assert total.assertions == {"a": True, "b": False, "c": True}
@@ -177,11 +190,12 @@ async def test_a_power_loss_ignores_the_file_and_the_next_start_gets_another(
 
 @pytest.mark.live
 @pytest.mark.deep
-def test_a_violation_at_the_very_end_fails_the_run_and_a_later_check(tmp_path: Path) -> None:
-    run = hearsay.run(
-        FailsLast(), workload="set-full", nodes=1, faults="none", time=1, store=tmp_path
-    )
-    assert run.signatures == ("liveness: failed assertion: late",)
+@pytest.mark.parametrize(("system", "message"), [(FailsFirst, "early"), (FailsLast, "late")])
+def test_a_violation_at_either_end_fails_the_run_and_a_later_check(
+    tmp_path: Path, system: type[SetsOnDisk], message: str
+) -> None:
+    run = hearsay.run(system(), workload="set-full", nodes=1, faults="none", time=1, store=tmp_path)
+    assert run.signatures == (f"liveness: failed assertion: {message}",)
     assert run.path is not None
     assert signatures(hearsay.check(run.path, store=tmp_path).verdicts) == run.signatures
 
