@@ -27,6 +27,7 @@ _DATABASES: Final = "|".join(
 EXEMPT: Final = {
     r"^(\./setup|export|pip|uv|micromamba|sudo) ": "it installs software or changes the machine",
     rf"^hearsay (run|campaign) .*--system ({_DATABASES}) ": "it needs a database server",
+    r"^hearsay run .*--system examples/hashicorp_raft/": "it needs a node that Go has built",
     r"^nox -s databases ": "it needs database servers",
     r"^nox -s (tests|deep|deterministic|lint|docs|browser|portable) ": "CI runs it, too",
     r"^pytest .*tests/": "it is part of this test suite",
