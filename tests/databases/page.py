@@ -66,7 +66,7 @@ def _overview(record: Record) -> Iterator[str]:
         yield "\n".join(("| system | finding | source | command |", "|---|---|---|---|", *lines))
     searches = record.measured.searches.values()
     yield (
-        "A campaign of a few minutes, given only the system and its settings, found"
+        "A campaign of up to ten minutes, given only the system and its settings, found"
         f" {sum(search.is_found for search in searches)} of the {len(searches)} findings for which"
         " it was tried."
     )
