@@ -16,6 +16,8 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import AwaitSettled, HealCluster
 from hearsay.driver.fault_queue import FaultTime
+from hearsay.driver.in_flight import CallInFlight
+from hearsay.driver.recovery import FAILURES_MIN, RecoveryTracker
 from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.op import ProcessId
 from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX
@@ -156,3 +158,15 @@ def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
     for run in (run_with(is_change, (0, 1000)), run_with(is_change, calls=MIXED * 100)):
         assert isinstance(verdict := check_liveness(run.events, {}), Inconclusive)
         assert verdict.cause is Cause.NOT_SERVING
+
+
+def test_a_hang_names_the_last_failure_of_each_node_since_the_last_success() -> None:
+    tracker = RecoveryTracker(SECOND)
+    tracker.begin(2, SECOND, only_failing=False)
+    calls: list[tuple[int, Outcome]] = [(2, Failed("starting")), (0, Ok()), (1, Failed("busy"))]
+    calls += [(0, Failed("not the leader"))] * 2 * FAILURES_MIN
+    for op, (node, outcome) in enumerate(calls):
+        tracker.record_call(CallInFlight(op, Read("x"), SECOND), node, outcome, SECOND)
+    stuck = tracker.stuck_event(SECOND, SECOND)
+    assert stuck is not None
+    assert {calls[op] for op in stuck.ops} == set(calls[2:])
