@@ -18,6 +18,8 @@ from hearsay.base.units import Nanos
 
 LEADER: Final = "leader"
 """The role of a leader in a stored poll, however the system spells it."""
+SPARE: Final = "spare"
+"""The role of a node that holds no replica."""
 
 _LEADER_ALIASES: Final = frozenset({LEADER, "leading", "primary", "master"})
 _ROLE_PREFIX: Final = re.compile(r"^(.*[.:]|(raft|state|role|_)+)")
@@ -38,7 +40,8 @@ class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
     Attributes:
         term: The node's current term (its epoch or view).
         role: "leader" (or "primary", "master", "leading"), in any case; any other word, such as
-            "follower" or "candidate", means that the node does not lead.
+            "follower" or "candidate", means that the node does not lead.  A "spare" holds no
+            replica, and so need not catch up.
         commit_index: The index of the last entry that the node knows to be committed.
         applied_index: The index of the last entry that its state reflects.
         digest: Any int, str or bytes that is equal for equal states, on every node.

@@ -163,7 +163,11 @@ class Nats(Replicated):
         targets=("jetstream/**/*.blk",),  # The messages of the stream, and the logs of Raft.
     )
     logs = Logs(alarms=("panic:", "fatal error:"))
-    campaign = Campaign(nodes=(3, 1, 5))
+    campaign = Campaign(
+        nodes=(3, 1, 5),
+        # JetStream turns itself off when its disk is full, and asserts that no write ever fails.
+        tolerates=lambda kind: not kind.startswith("disk"),
+    )
     sync: str = "always"  # Or an interval, such as "2m".  NATS 2.9 has no such setting.
 
     def describe_version(self) -> str:
@@ -207,9 +211,9 @@ class Nats(Replicated):
             await asyncio.sleep(0.25)
         return await configure(nodes[0], "CREATE", count_replicas(nodes[0]))
 
-    def status(self, node: Node) -> Status | None:
+    def status(self, node: Node) -> Status:
         if (replica := replica_at(node)) is None:
-            return None
+            return Status(role="spare")  # `unsettled` notices if it ought to have one.
         state = replica["state"]
         return Status(
             role="leader" if is_leader(node, replica) else "follower",
@@ -220,12 +224,15 @@ class Nats(Replicated):
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         replicas = [(node, replica) for node in nodes if (replica := replica_at(node))]
-        if sum(is_leader(node, replica) for node, replica in replicas) != 1:
+        leaders = [replica for node, replica in replicas if is_leader(node, replica)]
+        if len(leaders) != 1:
             return "the replicas do not agree on a leader"
         states = {
             node.name: "{messages} messages up to {last_seq}".format_map(replica["state"])
             for node, replica in replicas
         }
+        for peer in leaders[0].get("cluster", {}).get("replicas", ()):
+            states.setdefault(peer["name"], "missing")
         return f"the replicas differ: {states}" if len({*states.values()}) > 1 else None
 
     @fault

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import Wait
-from hearsay.histories.cluster.poll import StatusPoll
+from hearsay.histories.cluster.poll import SPARE, StatusPoll
 
 _FIELDS: Final = ("commit_index", "applied_index")
 
@@ -31,6 +31,9 @@ class LagTracker:
 
     def record(self, poll: StatusPoll) -> None:
         for name, positions in self._positions.items():
+            if poll.status.role == SPARE:
+                positions.pop(poll.node, None)
+                continue
             value = getattr(poll.status, name)
             known = positions.get(poll.node)
             if value is None:

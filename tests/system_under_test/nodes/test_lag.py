@@ -48,3 +48,17 @@ def test_who_lags_and_since_when(
     for wait in lag.lagging(NODES, leader):
         assert ("status()" in wait.reason) == (after[2] is None)
     assert not lag.lagging(NODES[:2], leader)
+
+
+def test_a_node_need_not_catch_up_while_it_is_spare() -> None:
+    def lagging_after(node: str, status: Status) -> list[str]:
+        now = Nanos(1)
+        lag.record(StatusPoll(node=node, incarnation=1, requested=now, answered=now, status=status))
+        return [it.node for it in lag.lagging(NODES, "n0")]
+
+    lag = LagTracker()
+    assert lagging_after("n0", Status(commit_index=9, applied_index=9)) == []
+    lag.record_healing()
+    assert lagging_after("n1", Status(commit_index=2, applied_index=2)) == ["n1"]
+    assert lagging_after("n1", Status(role="spare")) == []
+    assert lagging_after("n1", Status(role="follower", applied_index=0)) == ["n1"]
