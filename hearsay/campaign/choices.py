@@ -56,7 +56,6 @@ _RATES_HZ: Final = ("100", "400", "30", "1500")
 _MACHINE_TIMINGS: Final = {
     "call-ns": (DEFAULT, "500", "6000"),
     "sync-us": (DEFAULT, "10000", "100"),
-    "stall-every": (DEFAULT, "2000", "200"),
 }
 """What only a deterministic run can vary; see ``MachineSettings``."""
 _BUILT_IN_FIRST_WORKLOADS: Final = ("register", "append", "queue", "counter", "set", "list", "log")

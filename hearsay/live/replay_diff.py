@@ -42,10 +42,8 @@ def first_difference(
 
 def journal_lag_ns(run: RunDirectory) -> int:
     """Return the time within which an event of a deterministic run is in its journal."""
-    settings = read_machine(run).settings
-    # A few system calls lie between an event and the writing of its line, and each may stall.
-    stall_ns = settings.stall_us * 1_000 if settings.stall_every else 0
-    return 10 * (MS + settings.call_ns + stall_ns)
+    # A few system calls lie between an event and the writing of its line.
+    return 10 * (MS + read_machine(run).settings.call_ns)
 
 
 def _lines_until(run: RunDirectory, until_ns: int) -> int:

@@ -19,16 +19,12 @@ class MachineSettings(Struct, frozen=True, kw_only=True, rename="kebab"):
         seed: The source of all randomness: the cost of each call, and programs' random numbers.
         call_ns: The mean cost of a system call.
         sync_us: The mean cost of ``fsync`` and ``fdatasync``.
-        stall_every: One system call in so many puts its thread to sleep; 0 for none.
-        stall_us: The longest such sleep.
         memory_mb: Its memory, which also holds the files that nodes write.
     """
 
     seed: int
     call_ns: Annotated[int, Meta(ge=500, le=20_000)] = 2_000
     sync_us: Annotated[int, Meta(ge=0, le=500_000)] = 1_000
-    stall_every: Annotated[int, Meta(ge=0, le=1_000_000_000)] = 0
-    stall_us: Annotated[int, Meta(ge=0, le=500_000)] = 20_000
     memory_mb: Annotated[int, Meta(ge=128, le=1_000_000)] = 2_048
 
 

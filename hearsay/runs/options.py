@@ -331,7 +331,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         dict[str, str],
         RunOption(
             help="Set the seed, timing or memory of a deterministic run's machine: seed, call-ns, "
-            "sync-us, stall-every, stall-us or memory-mb. Can be given several times.",
+            "sync-us or memory-mb. Can be given several times.",
             metavar="NAME=VALUE",
             only_live=True,
             parser=NAMED_VALUES,

@@ -19,11 +19,9 @@
 #include <seeded.h>
 
 /* The first process sets these when the run begins; hearsay/machine/settings.py explains them. */
-static unsigned int call_ns = 2000, sync_us, stall_every, stall_us;
+static unsigned int call_ns = 2000, sync_us;
 module_param(call_ns, uint, 0644);
 module_param(sync_us, uint, 0644);
-module_param(stall_every, uint, 0644);
-module_param(stall_us, uint, 0644);
 
 /* ---- Chance ---- */
 
@@ -162,13 +160,8 @@ int seeded_charge(struct uml_pt_regs *regs)
 	else if (++free_calls < FREE_CALLS_MAX)
 		return 0;
 	ndelay(lead_ns + call_ns / 2 + draw(&timing) % (call_ns + 1));
-	if (call == __NR_fsync || call == __NR_fdatasync) {
+	if (call == __NR_fsync || call == __NR_fdatasync)
 		sleep_us(sync_us / 2 + draw(&timing) % (sync_us + 1));
-	} else if (stall_every && draw(&timing) % stall_every == 0) {
-		unsigned long longest = stall_us >> draw(&timing) % 8;
-
-		sleep_us(draw(&timing) % (longest + 1));
-	}
 	return 1;
 }
 

@@ -99,7 +99,7 @@ def under_way(project: Path) -> Iterator[subprocess.Popen[bytes]]:
     [
         "--faults partition,kill,pause --time 10",
         "--system system.py --network hosts --faults connections,clock,disk --time 14",
-        "--system examples/workload.py --faults power,crash --machine stall-every=200 --time 12",
+        "--system examples/workload.py --faults power,crash --machine sync-us=10000 --time 12",
         "--system maelstrom --workload broadcast --set bin=examples/maelstrom/broadcast.py"
         " --faults partition --time 8",
     ],

@@ -148,5 +148,5 @@ def test_only_deterministic_campaigns_vary_the_machine(monkeypatch: pytest.Monke
 
     assert machines() == set()
     varied = machines(deterministic=True, machine=["sync_us=7"])
-    assert {"stall-every=200", "call-ns=500", "sync_us=7"} <= varied
+    assert {"call-ns=500", "sync_us=7"} <= varied
     assert not any(setting.startswith("sync-us") for setting in varied)
