@@ -149,7 +149,8 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
 def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
     nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
-    reasons = dict.fromkeys(it.outcome.reason for it in failed if not isinstance(it.outcome, Ok))
+    answers = [(it.node, it.outcome.reason) for it in failed if not isinstance(it.outcome, Ok)]
+    reasons = {reason: [it for it in nodes if (it, reason) in answers] for _, reason in answers}
     who = join_names(nodes) if nodes else "the system"
     what = f"{'served' if stuck.service else 'answered'} no {stuck.calls}"
     when = f"from {format_seconds(stuck.since)} on{_describe_last_fault(events, stuck.since)}"
@@ -159,7 +160,10 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         when += f", and did not recover {_describe_timeout(stuck.timeout_ns)}"
     else:
         when += ", but such calls could not be tried until the recovery time-out"
-    details = [f"the last calls ended with: {reason}" for reason in reasons]
+    details = [
+        f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"
+        for reason, where in reasons.items()
+    ]
     if any(reason.startswith(TIMED_OUT) for reason in reasons):
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(

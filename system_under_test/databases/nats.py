@@ -213,7 +213,7 @@ class Nats(Replicated):
 
     def status(self, node: Node) -> Status:
         if (replica := replica_at(node)) is None:
-            return Status(role="spare")  # `unsettled` notices if it ought to have one.
+            return Status(role="spare")  # `unsettled` notices if the leader counts on it.
         state = replica["state"]
         return Status(
             role="leader" if is_leader(node, replica) else "follower",

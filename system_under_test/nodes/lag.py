@@ -6,11 +6,13 @@ from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
 from hearsay.base.names import NodeId
-from hearsay.base.units import Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.cluster.poll import SPARE, StatusPoll
 
 _FIELDS: Final = ("commit_index", "applied_index")
+_SPARE_MIN_NS: Final = 3 * SECOND
+"""A replica that keeps wiping its data and trying again is spare, too, but only for moments."""
 
 
 class _Position(NamedTuple):
@@ -28,12 +30,17 @@ class LagTracker:
         self._highest = dict.fromkeys(_FIELDS, 0)
         self._targets: dict[str, int] = {}
         self._polled_since_healing: set[str] = set()
+        self._spare_since: dict[str, Nanos] = {}
 
     def record(self, poll: StatusPoll) -> None:
+        if poll.status.role == SPARE:
+            since = self._spare_since.setdefault(poll.node, poll.answered)
+            if self._targets and poll.answered - since >= _SPARE_MIN_NS:  # Only after healing.
+                for positions in self._positions.values():
+                    positions.pop(poll.node, None)
+            return
+        self._spare_since.pop(poll.node, None)
         for name, positions in self._positions.items():
-            if poll.status.role == SPARE:
-                positions.pop(poll.node, None)
-                continue
             value = getattr(poll.status, name)
             known = positions.get(poll.node)
             if value is None:
@@ -46,12 +53,14 @@ class LagTracker:
     def indexes(self) -> dict[NodeId, int]:
         """Return the latest applied index of each node, or else its commit index."""
         by_field = self._positions.values()
-        return {NodeId(node): it.value for field in by_field for node, it in field.items()}
+        latest = {NodeId(node): it.value for field in by_field for node, it in field.items()}
+        return {node: index for node, index in latest.items() if node not in self._spare_since}
 
     def record_healing(self) -> None:
         """Fix the goals.  Later entries do not count: followers may learn of them only later."""
         self._targets = dict(self._highest)
         self._polled_since_healing.clear()
+        self._spare_since.clear()
 
     def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
         """Return a ``Wait`` for each of ``members`` that is behind; none before healing."""

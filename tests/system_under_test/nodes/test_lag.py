@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 import pytest
 from msgspec.structs import replace
 
-from hearsay.base.units import Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.system_under_test.nodes.lag import LagTracker
 
@@ -50,15 +52,39 @@ def test_who_lags_and_since_when(
     assert not lag.lagging(NODES[:2], leader)
 
 
-def test_a_node_need_not_catch_up_while_it_is_spare() -> None:
-    def lagging_after(node: str, status: Status) -> list[str]:
-        now = Nanos(1)
-        lag.record(StatusPoll(node=node, incarnation=1, requested=now, answered=now, status=status))
-        return [it.node for it in lag.lagging(NODES, "n0")]
+@pytest.mark.parametrize(
+    ("before", "after", "lags"),
+    [
+        ("f", "ssss", False),
+        ("fssss", "ssss", False),
+        ("s", "", False),
+        ("fssss", "", True),
+        ("fssss", "s", True),
+        ("f", "sssfsss", True),
+        ("f", "ssssf", True),
+    ],
+)
+def test_only_a_node_that_stays_spare_after_healing_need_not_catch_up(
+    before: str, after: str, *, lags: bool
+) -> None:
+    """Each letter is the status of one second."""
+    statuses = {
+        "l": Status(role="leader", commit_index=9, applied_index=9),
+        "f": Status(role="follower", commit_index=2, applied_index=2),
+        "s": Status(role="spare"),
+    }
+    lag, seconds = LagTracker(), count()
 
-    lag = LagTracker()
-    assert lagging_after("n0", Status(commit_index=9, applied_index=9)) == []
+    def record(node: str, letters: str) -> None:
+        for letter in letters:
+            now, status = Nanos(next(seconds) * SECOND), statuses[letter]
+            lag.record(
+                StatusPoll(node=node, incarnation=1, requested=now, answered=now, status=status)
+            )
+
+    record("n0", "l")
+    record("n1", before)
+    assert ("n1" in lag.indexes()) == before.endswith("f")
     lag.record_healing()
-    assert lagging_after("n1", Status(commit_index=2, applied_index=2)) == ["n1"]
-    assert lagging_after("n1", Status(role="spare")) == []
-    assert lagging_after("n1", Status(role="follower", applied_index=0)) == ["n1"]
+    record("n1", after)
+    assert bool(lag.lagging(NODES, "n0")) == lags
