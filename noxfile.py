@@ -61,7 +61,7 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
     ],
     "differential": [(PYTHON, "-m", "tests.checker.transactions.differential")],
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
-    "witness": [(PYTHON, "-m", "tests.witness")],
+    "witness": [(PYTHON, "-m", "tests.witness"), (PYTHON, "-m", "tests.witness", "--image")],
 }
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""

@@ -65,6 +65,7 @@ if TYPE_CHECKING:
     from hearsay.library.run import run
     from hearsay.library.run_result import RunResult
     from hearsay.nemesis.evidence import Evidence
+    from hearsay.system_under_test.command import Command
     from hearsay.system_under_test.custom_faults import fault
     from hearsay.system_under_test.maelstrom import MaelstromClient, MaelstromError
     from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
@@ -74,7 +75,6 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
     from hearsay.system_under_test.system import (
         Client,
-        Command,
         Controlled,
         Reconfigurable,
         Replicated,
@@ -191,13 +191,12 @@ _MODULES: Final = {
     "system_under_test.custom_faults": "fault",
     "system_under_test.maelstrom": "MaelstromClient MaelstromError",
     "system_under_test.maelstrom_network": "MaelstromNetwork",
+    "system_under_test.command": "Command",
     "system_under_test.node": "Node",
     "system_under_test.programs": "find_program",
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",
-    "system_under_test.system": (
-        "Client Command Controlled Reconfigurable Replicated Settling System"
-    ),
+    "system_under_test.system": ("Client Controlled Reconfigurable Replicated Settling System"),
     "workloads.base": "Workload",
     "workloads.options": "option",
     "workloads.shapes": "Shape",

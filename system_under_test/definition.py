@@ -11,6 +11,7 @@ from dataclasses import fields
 from difflib import get_close_matches
 from functools import cache
 from itertools import count
+from pathlib import Path
 from typing import Any, Final
 
 from hearsay.base.errors import BadInput, BadOption
@@ -170,6 +171,11 @@ def _check_attributes(system: System) -> None:
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
     if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
         raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
+    images: object = system.images
+    if not isinstance(images, Mapping) or not all(
+        isinstance(key, str) and isinstance(source, str | Path) for key, source in images.items()
+    ):
+        raise ValueError(f'{name}.images is {images!r}, not a dict such as {{"db": "db.tar"}}')
     if system.network not in NETWORKS:
         raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
 

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeVar
 
+from hearsay.system_under_test.command import Command
+from hearsay.system_under_test.images.image import Image
+from hearsay.system_under_test.images.sandbox import host_command
 from hearsay.system_under_test.processes.ports import LOOPBACK
 from hearsay.system_under_test.processes.users import subprocess_user_args
 
@@ -54,6 +58,7 @@ class Node:
         is_damaged: True once a fault has damaged or deleted its files.  An operator might then
             start it with other options, so that it fetches its data from the others.
         process: In ``System.connect``, the number of the process that needs the client.
+        images: The unpacked ``System.images``, which ``run`` needs.
     """
 
     name: str
@@ -71,6 +76,7 @@ class Node:
     wipes: int = field(default=0, compare=False)
     is_damaged: bool = field(default=False, compare=False)
     process: int | None = None
+    images: Mapping[str, Image] = field(default_factory=dict, repr=False)
 
     @property
     def trace(self) -> Path:
@@ -113,26 +119,32 @@ class Node:
     def run(self, *command: object, stdin: str = "") -> str:
         """Run a program, such as ``initdb``, to completion and return its standard output.
 
-        It runs in ``directory``, as the user that runs the node.
+        It runs in ``directory``, as the user that runs the node.  Pass its words, or one
+        ``Command``, which may name an image.
 
         Raises:
             RuntimeError: It failed; the message has its last lines.
         """
-        argv = [str(argument) for argument in command]
+        given = command[0] if isinstance(command[0], Command) else Command(command)
+        program = host_command(given, self.images, self.directory)
+        account = subprocess_user_args(self.user)
+        variables = {name: str(value) for name, value in program.env.items()}
+        account["env"] = account.get("env", os.environ) | variables
         result: subprocess.CompletedProcess[str] = subprocess.run(  # noqa: S603  The command is the user's own.
-            argv,
+            [str(argument) for argument in program.argv],
             input=stdin,
             capture_output=True,
             text=True,
             errors="replace",
             cwd=self.directory,
             check=False,
-            **subprocess_user_args(self.user),
+            **account,
         )
         if result.returncode != 0:
             lines = (result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
+            name = given.argv[0] if given.argv else given.image
             raise RuntimeError(
-                "\n".join((f"{argv[0]} ended with exit code {result.returncode}", *lines))
+                "\n".join((f"{name} ended with exit code {result.returncode}", *lines))
             )
         return result.stdout
 

@@ -15,27 +15,18 @@ from collections.abc import (
     Sequence,
 )
 from dataclasses import dataclass
+from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, Literal, Protocol, TypeAlias
 
 from hearsay.histories.call import Call, Outcome
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.cluster.poll import Digest, LogEntry, Status
+from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
 from hearsay.workloads.base import Workload
-
-
-@dataclass(frozen=True, slots=True)
-class Command:
-    """A program with its arguments, and the variables that it gets beside Hearsay's own.
-
-    For example, ``Command(["./server", "--fast"], env={"PORT": node.port()})``.
-    """
-
-    argv: Sequence[object]
-    env: Mapping[str, object]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -196,6 +187,15 @@ class System(abc.ABC):
         return Campaign()
 
     @property
+    def images(self) -> Mapping[str, str | Path]:
+        """Return the OCI images that a ``Command`` may name: ``{"etcd": "etcd.tar"}``.
+
+        An attribute, ``images = ...``, does the same.  Each is an archive from ``docker save``, an
+        OCI directory, or a reference for skopeo, such as "docker://NAME:TAG".
+        """
+        return {}
+
+    @property
     def promises(self) -> str:
         """Return what your system guarantees; its runs are checked by this.
 
@@ -229,7 +229,7 @@ class System(abc.ABC):
         also prepare the node's directory (``node.run`` helps).  The program is started in that
         directory, and must stay in the foreground.  Its output goes to ``server.log`` there.
         If a node is several programs, return a list of such lists; it lives as long as the first.
-        To give it environment variables, return a ``Command``.
+        To give it environment variables, or to run it in an image, return a ``Command``.
 
         With a second parameter it also gets all nodes, the others at the addresses where this one
         reaches them.

@@ -41,7 +41,7 @@ from hearsay.nemesis.kinds import faults_of, names_in, unknown_kind_message, wit
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
-from hearsay.planning.resolve import require_environment, resolve
+from hearsay.planning.resolve import require_environment, resolve, with_images
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -78,6 +78,7 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     """Return the system and the options of a live run; raise ``BadInput`` if an option is wrong."""
     spec = resolve(task.options())
     require_environment(spec)
+    with_images(spec)  # Now, so that unpacking does not count against the time of a run.
     system, options, schedule = spec.system, spec.options, spec.schedule
     is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
     if is_random and not system.files.tolerated:

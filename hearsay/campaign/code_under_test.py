@@ -17,6 +17,7 @@ from hearsay.report.wording import shorten
 from hearsay.runs.parsing import parse_system_settings
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.images.cache import load_image
 
 _VERSION_TIMEOUT_S: Final = 20.0
 _VERSION_CHARACTERS_MAX: Final = 120
@@ -30,7 +31,7 @@ class CodeUnderTest(Struct, frozen=True, kw_only=True):
             ``None`` if there is no repository, or it has no commit.
         changes: A digest of those changes.
         repository: The top folder of the repository, or empty.
-        versions: What ``System.describe_version`` said, by the system's name.
+        versions: What ``System.describe_version`` said, and the images, by the system's name.
     """
 
     commit: str | None = None
@@ -78,7 +79,9 @@ def _version_of(name: str, settings: Mapping[str, str]) -> str:
         version = str(call_with_timeout(system.describe_version, seconds=_VERSION_TIMEOUT_S))
     except UserException as error:  # If the server is missing, the first run will say so.
         version = f"unknown: {error}"
-    return shorten(version.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
+    version = shorten(version.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
+    images = (f"{key}@{load_image(str(it)).digest:.19}" for key, it in system.images.items())
+    return " ".join(filter(None, (version, *images)))
 
 
 def _git(folder: Path | None, *arguments: str) -> str:

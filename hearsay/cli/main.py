@@ -10,11 +10,13 @@ import io
 import os
 import sys
 import threading
+from contextlib import AbstractContextManager
 from pkgutil import resolve_name
 from typing import Annotated, Final, NoReturn
 
 import typer
 
+from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.jit_cache import pre_compile_hooks, use_jit_cache
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
@@ -92,6 +94,7 @@ def main(commands: typer.Typer = app) -> None:
     ignore_broken_pipes()
     use_jit_cache()
     pre_compile_hooks.append(lambda: _print_errors(COMPILING_MESSAGE))
+    progress.displays.append(_stage_bar)
     relax_gc()
     if COMPLETION_ENV_VAR in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
@@ -110,6 +113,12 @@ def main(commands: typer.Typer = app) -> None:
         _print_errors(f"hearsay: {line}")
         _exit(code)
     _exit(exit_code or 0)
+
+
+def _stage_bar() -> AbstractContextManager[progress.Progress]:
+    from hearsay.cli.progress_bar import stage_bar
+
+    return stage_bar()
 
 
 def _print_errors(*lines: str) -> None:

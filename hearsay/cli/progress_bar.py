@@ -1,11 +1,14 @@
-"""The progress bar that ``hearsay.cli.check_progress`` shows."""
+"""Progress bars: for checking a history, and for building the kernel or unpacking an image."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
+from hearsay.base import progress
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formats.text_file import sources_of
 from hearsay.library.progress import CheckProgress
@@ -41,3 +44,24 @@ class ProgressBar(CheckProgress):
     def on_explain(self) -> None:
         """Say the verdict while the bar goes on pulsing."""
         self.progress.update(self._task, description=self._explain_label)
+
+
+@contextmanager
+def stage_bar() -> Iterator[progress.Progress]:
+    """Show a bar for each stage of some work; without a terminal, print each stage once."""
+    console = Terminal(stderr=True)
+    columns = (TextColumn("{task.description}"), BarColumn(), TimeElapsedColumn())
+    with Progress(
+        *columns, console=console, transient=True, disable=not console.is_terminal
+    ) as bar:
+
+        def show(stage: str, fraction: float | None) -> None:
+            if not bar.tasks or bar.tasks[0].description != stage:
+                for task in bar.task_ids:
+                    bar.remove_task(task)
+                bar.add_task(stage, total=None if fraction is None else 1)
+                if not console.is_terminal:
+                    console.print(stage)
+            bar.update(bar.task_ids[0], completed=fraction)
+
+        yield show

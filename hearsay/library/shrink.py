@@ -34,7 +34,7 @@ from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_against_cluster
 from hearsay.planning.faults import node_names, read_run_schedule
-from hearsay.planning.resolve import RunSpec, require_environment, resolve
+from hearsay.planning.resolve import RunSpec, require_environment, resolve, with_images
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.pool import Pool, WorkerDied
 from hearsay.runs.project import repository_root
@@ -185,6 +185,7 @@ def _load_original(run: RunDirectory) -> tuple[RunSpec, Candidate]:
     schedule = read_run_schedule(run, options)
     spec = resolve(options, schedule)
     require_environment(spec)
+    spec = with_images(spec)
     return (
         spec,
         Candidate(

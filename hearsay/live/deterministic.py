@@ -29,9 +29,10 @@ from hearsay.machine.machine import Branch, HostContext, MachineJob, run_in_gues
 from hearsay.machine.settings import MachineSettings, machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
-from hearsay.planning.resolve import RunSpec
+from hearsay.planning.resolve import RunSpec, resolve, with_images
 from hearsay.runs.project import find_relocation
 from hearsay.runs.store import RunDirectory
+from hearsay.system_under_test.images.image import Image
 
 
 class MachineRecord(Struct, frozen=True, kw_only=True):
@@ -101,9 +102,8 @@ def run_deterministic(
     A replay names its ``original``.  Further errors are those of ``run_in_guest``.
     """
     stop_on_violation = original.stop_on_violation if original else stop_on_violation
-    job = _job(
-        _guest_request(run, spec.schedule, stop_on_violation=stop_on_violation), run, original
-    )
+    request = _guest_request(run, spec.schedule, spec.images, stop_on_violation=stop_on_violation)
+    job = _job(request, run, original)
     listeners: dict[str, Callable[[Any], None]] = {
         "news": partial(dispatch_update, watcher),
         "time": clock.set,
@@ -140,7 +140,10 @@ def replay_until(
         EnvironmentFailure: The machine cannot be run.
     """
     original = read_machine(run)
-    request = _guest_request(run, original.plan, stop_on_violation=original.stop_on_violation)
+    images = with_images(resolve(run.read_record().options, original.plan)).images
+    request = _guest_request(
+        run, original.plan, images, stop_on_violation=original.stop_on_violation
+    )
     if command:
         request = structs.replace(request, until_ns=until_ns, command=command)
     job = structs.replace(_job(request, run, original), until_ns=until_ns, lingers=bool(command))
@@ -151,7 +154,7 @@ def replay_until(
 
 
 def _guest_request(
-    run: RunDirectory, schedule: Schedule, *, stop_on_violation: bool
+    run: RunDirectory, schedule: Schedule, images: dict[str, Image], *, stop_on_violation: bool
 ) -> GuestRequest:
     record = run.read_record()
     system = record.system_place or record.options.system
@@ -162,6 +165,7 @@ def _guest_request(
         options=structs.replace(options, system=system, **normalized),
         schedule=schedules.encode(schedule).decode(),
         stop_on_violation=stop_on_violation,
+        images=images,
     )
 
 

@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final, NoReturn
@@ -29,6 +30,7 @@ from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.hosts.host import on_host
+from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.system import System
 from hearsay.workloads.base import Workload
@@ -51,6 +53,7 @@ class GuestRequest(Struct, frozen=True, kw_only=True):
     options: RunOptions
     schedule: str
     stop_on_violation: bool
+    images: dict[str, Image]
     rest_s: float = 0
     until_ns: int = FOREVER
     command: str = ""
@@ -83,7 +86,7 @@ class _ExecFinished(Exception):
 def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     request = msgspec.json.decode(argument, type=GuestRequest)
     schedule = schedules.decode(request.schedule.encode())
-    spec = resolve(request.options, schedule)
+    spec = replace(resolve(request.options, schedule), images=request.images)
     require_environment(spec)
     send_to_host("attributes", describe_attributes(spec))
     run = RunDirectory(GUEST_DIR)

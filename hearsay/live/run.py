@@ -45,7 +45,6 @@ from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
-from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 
 
@@ -120,9 +119,7 @@ async def run_live(
     _raise_nofile_limit()
     ports = ExitStack()
     try:
-        live_system = _make_live_system(
-            options, workload, schedule, run, system, clock=clock, rng=streams.get("system")
-        )
+        live_system = _make_live_system(spec, run, system, clock=clock, rng=streams.get("system"))
         ports.callback(live_system.release_ports)
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
@@ -246,15 +243,9 @@ def _call_for_run(system: System, options: RunOptions) -> System:
 
 
 def _make_live_system(
-    options: RunOptions,
-    workload: Workload,
-    schedule: Schedule,
-    run: RunDirectory,
-    system: System,
-    *,
-    clock: RunClock,
-    rng: random.Random,
+    spec: RunSpec, run: RunDirectory, system: System, *, clock: RunClock, rng: random.Random
 ) -> LiveSystem:
+    options, workload, schedule = spec.options, spec.workload, spec.schedule
     live_system = LiveSystem(
         system,
         options.nodes,
@@ -265,6 +256,7 @@ def _make_live_system(
         clock=clock,
         faults=[step.fault for step in schedule.steps],
         messages=run.messages,
+        images=spec.images,
     )
     live_system.operator.transfer_timeout_s *= scale_of(options)
     live_system.guarded.shapes = shapes_of(workload.answers)

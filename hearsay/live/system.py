@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import os
 import random
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -26,6 +26,7 @@ from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.disk import DiskReadOnly
 from hearsay.nemesis.links.links import Links
 from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
@@ -34,6 +35,7 @@ from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
+from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import LOG_FILE
 from hearsay.system_under_test.nodes.assertions import AssertionFiles
@@ -82,6 +84,7 @@ class LiveSystem:
         clock: RunClock | None = None,
         faults: Collection[Fault] = (),
         messages: Path = Path(os.devnull),
+        images: Mapping[str, Image] | None = None,
     ) -> None:
         """Make the network, without starting anything.
 
@@ -95,6 +98,7 @@ class LiveSystem:
             clock: The run's clock, which stamps the polls.
             faults: Those that may be injected. Some need means that are set up before nodes start.
             messages: The file for the record of all messages, if they pass a router.
+            images: The unpacked ``System.images``.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -119,7 +123,9 @@ class LiveSystem:
         else:
             network = ProxyNetwork(system, self.names, rng, self._processes)
         self._network = network
-        self._views = NodeViews(network, system, self.names, directory, workload)
+        self._views = NodeViews(
+            network, system, self.names, directory, workload, images=images or {}
+        )
         self.harness_host: Final = network.host(HARNESS)
         self.guarded: Final = GuardedSystem(system, self.harness_host, network.host(CLIENTS))
         self.polling: Final = Poller(self.guarded, clock.now)
@@ -154,6 +160,7 @@ class LiveSystem:
         self.disks = Disks(
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
+        self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
@@ -294,6 +301,7 @@ class LiveSystem:
         excuses = (
             self._supervisors.possible_cause(node)
             or (self.disks.possible_cause(node) if disk_errors else "")
+            or ("" if self._has_read_only_faults else self.nodes.possible_cause(node))
             for node in nodes
         )
         return next(filter(None, excuses), "")

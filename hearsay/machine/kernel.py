@@ -12,24 +12,22 @@ import signal
 import subprocess
 import sys
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.operating_system import cpu_count, user_cache_dir
+from hearsay.base.progress import Progress
 from hearsay.histories.formatting import join_names
 from hearsay.system_under_test.processes.parent import die_with_parent
 
 PATCH_DIR: Final = Path(__file__).with_name("linux")
-
-Progress: TypeAlias = Callable[[str, float | None], None]
-"""Gets what is being done, and the share of it that is done if that is known."""
 
 TOOLS: Final = {name: name for name in ("gcc", "make", "flex", "bison", "bc", "tar")} | {
     "xz": "xz-utils",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from dataclasses import dataclass
 from typing import Final
 
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 
 from hearsay.analysis.inspector import inspector_class
 from hearsay.analysis.requested_checkers import apply_guarantee, checkers_of
-from hearsay.base.errors import BadOption, EnvironmentFailure
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
 from hearsay.checker.base import Checker
 from hearsay.machine.machine import require_machine
@@ -32,6 +33,9 @@ from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.parsing import validate_options
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
+from hearsay.system_under_test.images.cache import load_image
+from hearsay.system_under_test.images.image import Image
+from hearsay.system_under_test.images.sandbox import require_sandbox
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
 
@@ -51,6 +55,7 @@ class RunSpec:
         catalogue: The faults that the system supports.
         schedule: The faults of this run.
         objects: What the user passed as objects; the check of the stored run needs them again.
+        images: The images of the system, once ``with_images`` has unpacked them.
     """
 
     options: RunOptions
@@ -60,6 +65,7 @@ class RunSpec:
     catalogue: Catalogue
     schedule: Schedule
     objects: UserObjects
+    images: dict[str, Image] = dataclasses.field(default_factory=dict)
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:
@@ -113,6 +119,27 @@ def require_environment(spec: RunSpec) -> None:
         require_machine(machine_settings(spec.options.machine, spec.options.seed))
     elif spec.system.network == "hosts" and (reason := hosts_unsupported_reason()) is not None:
         raise EnvironmentFailure(f"--network hosts: {reason}")
+
+
+def with_images(spec: RunSpec) -> RunSpec:
+    """Unpack the images of the system, and add them and their digests to ``spec``.
+
+    Raises:
+        BadInput: An image cannot be used, or is not that of the run that is repeated.
+        EnvironmentFailure: This computer cannot fetch or run images.
+    """
+    sources = spec.system.images
+    images = {name: load_image(str(source)) for name, source in sources.items()}
+    digests = {name: image.digest for name, image in images.items()}
+    for name, digest in digests.items():
+        if (recorded := spec.options.images.get(name, digest)) != digest:
+            raise BadInput(
+                f"the image {sources[name]} is {digest:.19}, but the run used {recorded:.19};"
+                f" restore that, or test the new image by adding --system {spec.options.system}"
+            )
+    if images and not spec.options.deterministic:  # A machine has its own kernel.
+        require_sandbox()
+    return dataclasses.replace(spec, options=replace(spec.options, images=digests), images=images)
 
 
 def _check_system_fits(system: System, options: RunOptions) -> None:

@@ -62,7 +62,7 @@ def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
     return load(import_path, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
 
 
-def code_overrides(system: str | None, run: RunDirectory) -> dict[str, str | None]:
+def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
     """Return the options of ``run`` that ``--system`` replaces, for ``resolve_in_project``.
 
     Raises:
@@ -76,9 +76,10 @@ def code_overrides(system: str | None, run: RunDirectory) -> dict[str, str | Non
     import_path = absolute_import_path(
         SYSTEMS[system].module if system in SYSTEMS else system, "system"
     )
-    expanded: dict[str, str | None] = {
+    expanded: dict[str, object] = {
         "system": system if system in SYSTEMS else import_path,
         "inspector": inspector_of(load_system(system)),
+        "images": {},
     }
     workload = record.options.workload_place or ""
     if listed := re.search(r"\.workloads\[[\w-]+]$", workload):

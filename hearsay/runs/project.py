@@ -53,12 +53,12 @@ def repository_root() -> Path | None:
 
 
 def resolve_in_project(
-    run: RunDirectory, overrides: Mapping[str, str | None] | None = None, *, for_rerun: bool = False
+    run: RunDirectory, overrides: Mapping[str, object] | None = None, *, for_rerun: bool = False
 ) -> RunDirectory:
     """Return ``run`` with a record that names code of the project; this imports none of it.
 
     Args:
-        overrides: Replacements for the options ``system``, ``workload_place`` and ``inspector``.
+        overrides: Replacements for the options that name code, and for the digests of images.
         for_rerun: True if the run is to be made again.
 
     Raises:

@@ -19,6 +19,7 @@ from hearsay.nemesis.links.proxy.peers import CallerLookup
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
+from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
 from hearsay.system_under_test.system import System
@@ -106,12 +107,15 @@ class NodeViews:
         nodes: Sequence[NodeId],
         directory: Path,
         workload: str,
+        *,
+        images: Mapping[str, Image],
     ) -> None:
         self._network = network
         self._system = system
         self._nodes = nodes
         self._directory = directory
         self._workload = workload
+        self._images = images
         self._services = tuple(system.ports)
         self._roles = nodes_by_role(system)
 
@@ -135,6 +139,7 @@ class NodeViews:
             workload=self._workload,
             role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
             roles=self._roles,
+            images=self._images,
         )
 
     def of_node(self, node: Node) -> tuple[Node, ...]:

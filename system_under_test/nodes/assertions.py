@@ -47,7 +47,7 @@ class AssertionFiles(NodeHooks):
             with wrap_os_errors(path):
                 path.touch()
                 os.chown(path, account.pw_uid, account.pw_gid)
-        yield LaunchOptions(environment={OUTPUT_ENV_VAR: str(path)})
+        yield LaunchOptions(environment={OUTPUT_ENV_VAR: str(path)}, files=[path])
 
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""

@@ -2,7 +2,7 @@
 
     python -m hearsay.system_under_test.nodes.launcher --listens 127.0.0.1:PORT --directory D \\
         --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX] \\
-        [--pipes STDIN STDOUT]
+        [--pipes STDIN STDOUT] [--sandboxed]
 
 The program is a child of this process, the *guard*.  On stdout the guard reports the program's
 process ID, and later that its port accepts connections.  The guard adopts orphans, so no descendant
@@ -17,6 +17,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import resource
 import select
 import signal
@@ -44,6 +45,7 @@ POLLS_PER_UDP_POLL: Final = 10
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IPC_RMID: Final = 0
+_SIGNAL_EXIT_BASE: Final = 128
 
 FAILURE_PREFIX: Final = f"{LOG_PREFIX} the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
@@ -59,6 +61,7 @@ def main() -> None:
     parser.add_argument("--supervisor", type=int)
     parser.add_argument("--filter", type=bytes.fromhex)
     parser.add_argument("--pipes", type=int, nargs=2, default=())
+    parser.add_argument("--sandboxed", action="store_true", help="the command is bubblewrap")
     parser.add_argument("--parent", type=int, required=True)
     options = parser.parse_args()
     try:
@@ -68,14 +71,18 @@ def main() -> None:
         become_subreaper()
         if options.supervisor is not None:
             install_filter(options.supervisor, options.filter)
+        sandbox = _Sandbox() if options.sandboxed else None
+        options.command[1:1] = sandbox.options if sandbox else ()
         if (program_pid := os.fork()) == 0:
             _exec_program(options, launcher_pid)
         try:
             for pipe in options.pipes:  # They must end with the program.
                 os.close(pipe)
-            _watch(program_pid, harness_pidfd, options.listens)
+            main_pid = sandbox.main_pid() if sandbox else program_pid
+            _watch(program_pid, main_pid, harness_pidfd, options.listens)
         finally:
             status = _kill_and_reap(program_pid)
+        status = sandbox.program_status(status) if sandbox else status
         if options.supervisor is not None:
             send_final_call()
         for segment, creator in _unused_shm_segments() - old_segments:
@@ -85,6 +92,29 @@ def main() -> None:
     except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
         sys.exit(f"{FAILURE_PREFIX} {options.command[0]}: {error}")
     _exit_with(status)
+
+
+class _Sandbox:
+    """What bubblewrap reports of the program, whose parent it stays."""
+
+    def __init__(self) -> None:
+        reader, self._writer = os.pipe()
+        os.set_inheritable(self._writer, True)
+        self._reports = os.fdopen(reader)
+        self.options = ("--json-status-fd", str(self._writer))
+
+    def main_pid(self) -> int | None:
+        """Wait for the program's process ID; call this once, after the fork."""
+        os.close(self._writer)
+        found = re.search(r'"child-pid": (\d+)', self._reports.readline())
+        return int(found[1]) if found else None
+
+    def program_status(self, status: int) -> int:
+        """Translate bubblewrap's exit status; raise ``OSError`` if the program never began."""
+        if status == 1 and "exit-code" not in self._reports.read():
+            raise OSError("the image's program did not start")
+        signum = status - _SIGNAL_EXIT_BASE
+        return -signum if 0 < signum <= signal.SIGTERM else status
 
 
 def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
@@ -107,14 +137,14 @@ def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
     os.execvpe(options.command[0], options.command, environment)  # noqa: S606  The user's own.
 
 
-def _watch(program_pid: int, harness_pidfd: int, address: str) -> None:
+def _watch(program_pid: int, main_pid: int | None, harness_pidfd: int, address: str) -> None:
     """Wait until the program or the harness ends; report when ``address`` accepts connections."""
     host, _, port = address.rpartition(":")
     poll = select.poll()
     poll.register(pidfd_open(program_pid), select.POLLIN)
     poll.register(harness_pidfd, select.POLLIN)
     with contextlib.suppress(OSError):  # The harness has ended, and its supervisor with it.
-        notify_parent(pid=program_pid)
+        notify_parent(pid=program_pid, main=main_pid)
         for count in itertools.count(1):
             if poll.poll(POLL_INTERVAL_MS):
                 return

@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
+import os
 import pwd
 import re
 import shutil
@@ -31,7 +33,9 @@ from hearsay.base.tasks import wait_all, wait_first
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formats.traces import RESTART_MARKER
+from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
+from hearsay.system_under_test.images.sandbox import host_command, make_volumes
 from hearsay.system_under_test.node import LOG_FILE, Node
 from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.holds import StartHolds
@@ -44,7 +48,7 @@ from hearsay.system_under_test.processes.ports import (
     is_udp_bound,
 )
 from hearsay.system_under_test.processes.users import fs_credentials
-from hearsay.system_under_test.system import Command, overrides
+from hearsay.system_under_test.system import overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 
 TRACE_ENV_VAR: Final = "HEARSAY_TRACE"
@@ -104,6 +108,7 @@ class _Member:
     first_command: Command | None = None
     start_task: asyncio.Task[None] | None = None
     has_died: bool = False
+    is_in_image: bool = False
 
     @property
     def running(self) -> bool:
@@ -562,8 +567,12 @@ class Nodes:
         await self._notify_stopped(name)
         command, member.first_command = member.first_command, None
         command = command or await self.guarded.command(node, self._view_of(node))
+        # Before the hooks: a power loss could undo what is made after them.
+        make_volumes(command, node.images, node.directory)
         environment = {TRACE_ENV_VAR: str(node.trace)}
-        arguments = ["--command", json.dumps(command.argv)]
+        member.is_in_image = command.image is not None
+        arguments = ["--sandboxed"] if member.is_in_image else []
+        files = [node.trace]
         descriptors: list[int] = []
         async with AsyncExitStack() as launching:
             for hook in self.hooks:
@@ -571,7 +580,11 @@ class Nodes:
                 arguments += extra.arguments
                 descriptors += extra.descriptors
                 environment |= extra.environment
-            arguments += ["--environment", json.dumps({**environment, **command.env})]
+                files += extra.files
+            command = replace(command, env={**environment, **command.env})
+            command = host_command(command, node.images, node.directory, files)
+            arguments += ["--command", json.dumps(command.argv)]
+            arguments += ["--environment", json.dumps(command.env)]
             member.transition("launch")
             try:
                 with on_host(self._host(name)):
@@ -608,6 +621,17 @@ class Nodes:
         else:
             self._members[node].has_died = True
             self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
+
+    def possible_cause(self, node: NodeId) -> str:
+        """Say if ``node`` has just failed to write into its image, which Docker allows; or ""."""
+        member = self._members[node]
+        lines = member.process.last_log_lines() if member.process and member.is_in_image else ()
+        if os.strerror(errno.EROFS).lower() not in "".join(lines).lower():
+            return ""
+        return (
+            f"{node} tried to write into its image, which is read-only; name that folder in"
+            " Command(volumes=...)"
+        )
 
     def is_expected_exit(self, death: UnexpectedExit) -> bool:
         log_tail = "\n".join(death.last_log_lines)
@@ -678,9 +702,9 @@ def _require_launched(node: str, lines: Sequence[str]) -> None:
     """Raise ``ProcessControlError`` if a node's last log lines blame its exit on our launcher."""
     for line in lines:
         if launcher.FAILURE_PREFIX in line:
-            raise ProcessControlError(
-                f"cannot run {node}:{line.partition(launcher.FAILURE_PREFIX)[2]}"
-            )
+            details = (it for it in lines if it.startswith("bwrap: "))
+            reason = "; ".join((line.partition(launcher.FAILURE_PREFIX)[2], *details))
+            raise ProcessControlError(f"cannot run {node}:{reason}")
 
 
 async def _hangs_up(node: Node) -> bool:

@@ -75,7 +75,8 @@ class ChildProcess:
     the process when that thread ends (see ``die_with_parent``).
 
     Before it is ready, it may name a child of its own in the field "pid" of a JSON line. That child
-    then gets all signals in its place, and the process must end when that child does.
+    then gets all signals in its place, and the process must end when that child does.  If that
+    child is a wrapper, the field "main" names the descendant that must get SIGTERM.
     """
 
     def __init__(
@@ -100,6 +101,7 @@ class ChildProcess:
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
+        self._main_pid: int | None = None
         self._exit_watcher: asyncio.Task[None] | None = None
         self._expects_exit = False
         self._kill_reason = ""
@@ -162,7 +164,7 @@ class ChildProcess:
         try:
             self.on_start()
             while "ready" not in (message := await self._next_line(process)):
-                self._pid = message["pid"]
+                self._pid, self._main_pid = message["pid"], message.get("main")
             ready = True
         finally:
             if not ready:
@@ -223,7 +225,8 @@ class ChildProcess:
             return None
         processes = await asyncio.to_thread(tree.list_tree, self._pid)
         self._expects_exit = True
-        tree.send_signal(processes[:1], signal.SIGTERM)
+        main = [process for process in processes if process.pid == self._main_pid]
+        tree.send_signal(main or processes[:1], signal.SIGTERM)
         tree.send_signal(processes, signal.SIGCONT)
         try:
             async with asyncio.timeout(STOP_TIMEOUT_S):
@@ -271,7 +274,7 @@ class ChildProcess:
             except TimeoutError as error:
                 if not self._has_paused:  # Otherwise it has not had its time.
                     problem = f"{self.name} was not ready within {self.start_timeout_s:g} s"
-                    failure = NotReady(problem, self._last_log_lines())
+                    failure = NotReady(problem, self.last_log_lines())
                     failure.ports = frozenset(listening_ports(process.pid))
                     raise failure from error
         if not line:
@@ -293,7 +296,7 @@ class ChildProcess:
         status = await process.wait()
         if not self._expects_exit:
             self._on_death(
-                UnexpectedExit(self.name, status, self._last_log_lines(), self._kill_reason)
+                UnexpectedExit(self.name, status, self.last_log_lines(), self._kill_reason)
             )
 
     async def _wait(self) -> None:
@@ -303,9 +306,10 @@ class ChildProcess:
             await asyncio.shield(self._exit_watcher)
 
     def _error(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
-        return ProcessFailed(f"{self.name} {problem}", self._last_log_lines(), exit_status)
+        return ProcessFailed(f"{self.name} {problem}", self.last_log_lines(), exit_status)
 
-    def _last_log_lines(self) -> tuple[str, ...]:
+    def last_log_lines(self) -> tuple[str, ...]:
+        """Return the end of what the process has written since its last start."""
         if not self._log.exists():
             return ()
         logged = self._log.read_bytes()[self._log_start_offset :]

@@ -12,7 +12,7 @@ import shlex
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from typing import Any, Final, cast
 
@@ -22,10 +22,11 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
 from hearsay.base.user_errors import UserCodeFailed, UserException, defined_at, user_error_in
 from hearsay.histories.call import Ok, Outcome
+from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.system import Client, Command, Settling, System, overrides
+from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
 from hearsay.system_under_test.user_code.threads import (
     Job,
@@ -121,10 +122,10 @@ class GuardedSystem:
         result = await self._run_or_fail(
             method, *node_arguments(method, node, nodes), timeout_s=COMMAND_TIMEOUT_S
         )
-        argv: Any
-        env: Any
-        argv, env = (result.argv, result.env) if isinstance(result, Command) else (result, {})
-        if isinstance(argv, str) or not isinstance(argv, Sequence) or not argv:
+        command = result if isinstance(result, Command) else Command(result)
+        argv: Any = command.argv
+        env: Any = command.env
+        if isinstance(argv, str) or not isinstance(argv, Sequence) or not (argv or command.image):
             raise UserCodeFailed(f"--system: command() returned {argv!r}, not a list of strings")
         if any(isinstance(argument, Command) for argument in argv):
             raise UserCodeFailed(
@@ -132,11 +133,16 @@ class GuardedSystem:
             )
         if not isinstance(env, Mapping):
             raise UserCodeFailed(f"--system: command() returned env={env!r}, not a dict")
-        if all(isinstance(argument, list | tuple) and argument for argument in argv):
+        if command.image is not None and self.system.user is not None:
+            raise UserCodeFailed("--system: an image runs as its own user; remove System.user")
+        if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
+            command = replace(command, entrypoint=False)
             first, *others = (shlex.join(map(str, program)) for program in argv)
             argv = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
-        return Command(
-            [str(argument) for argument in argv], {str(k): str(v) for k, v in env.items()}
+        return replace(
+            command,
+            argv=[str(argument) for argument in argv],
+            env={str(k): str(v) for k, v in env.items()},
         )
 
     async def address(self, node: Node) -> tuple[str, int]:

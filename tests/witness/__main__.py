@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 from tests.witness.audit import LATENCY_NS, audit
+from tests.witness.system import build_image
 
 RECOVERY_S = 15
 LINKS = (
@@ -47,14 +48,16 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=180, help="of faults in each trial")
     parser.add_argument("--trials", nargs="+", choices=TRIALS, default=TRIALS)
     parser.add_argument("--store", type=Path, default=Path("runs", "witness"))
+    parser.add_argument("--image", action="store_true", help="run the nodes from an image")
     options = parser.parse_args()
+    image = str(build_image(options.store.resolve())) if options.image else ""
     has_failed = False
     for trial in options.trials:
         (folder := options.store / trial).mkdir(parents=True, exist_ok=True)
         schedule = folder / "faults.toml"
         schedule.write_text(plan(TRIALS[trial], options.seconds, random.Random(options.seed)))
         network = "hosts" if trial == "hosts" else "proxies"
-        found = audit(schedule, options.seconds + RECOVERY_S, network)
+        found = audit(schedule, options.seconds + RECOVERY_S, network, image)
         print(f"{trial}, seed {options.seed}: {len(found)} laws violated", flush=True)
         for law, example in found.items():
             print(f"  {law}: {example}")

@@ -43,11 +43,19 @@ class Period:
         return self.began_ns < entry.began_ns and entry.ended_ns < until_ns
 
 
-def audit(schedule: Path, seconds: int, network: str = "proxies") -> dict[str, object]:
+def audit(
+    schedule: Path, seconds: int, network: str = "proxies", image: str = ""
+) -> dict[str, object]:
     """Make a run beside ``schedule``; return each violated law with an example."""
     store = schedule.parent
     run = hearsay.run(
-        Witness, schedule=schedule, time=seconds, rate=20, network=network, store=store
+        Witness,
+        schedule=schedule,
+        time=seconds,
+        rate=20,
+        network=network,
+        store=store,
+        set={"image": image},
     )
     assert run.directory is not None
     events = read_journal(run.directory.journal).events

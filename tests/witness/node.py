@@ -28,6 +28,7 @@ import msgspec
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.system_under_test.processes.linux import true_monotonic_ns
 
+DIARIES = Path(os.environ.get("DIARIES", ".."))
 WAIT_S = 0.1
 RECORD_BYTES = 700
 Kind: TypeAlias = Literal["received", "stored", "disk error", "lost", "waited", "violation"]
@@ -71,7 +72,7 @@ def pause() -> None:
 def note(kind: Kind, detail: str, began_ns: int) -> None:
     name, now_ns = sys.argv[1], true_monotonic_ns()
     entry = Entry(node=name, kind=kind, detail=detail, began_ns=began_ns, ended_ns=now_ns)
-    with Path(f"../{name}.diary").open("ab") as journal:
+    with (DIARIES / f"{name}.diary").open("ab") as journal:
         journal.write(b"\n" + msgspec.json.encode(entry))  # A kill may have torn the last line.
 
 
@@ -112,7 +113,7 @@ def receive(connection: socket.socket) -> None:
 
 def use_disk(method: str) -> None:
     """Check the records of earlier incarnations, and add more; the ledger's size counts them."""
-    file, ledger = Path(method), Path(f"../{sys.argv[1]}.{method}.ledger")
+    file, ledger = Path(method), DIARIES / f"{sys.argv[1]}.{method}.ledger"
     ledger.touch()
     data = b"".join(map(record, range(ledger.stat().st_size)))
     if data and not (file.exists() and file.read_bytes().startswith(data)):

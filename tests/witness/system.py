@@ -4,9 +4,16 @@ from __future__ import annotations
 
 import socket
 import sys
+import sysconfig
 from pathlib import Path
 
-from hearsay import Call, Defaults, Node, Ok, Outcome, System, Txn, Write
+import msgspec
+
+from hearsay import Call, Command, Defaults, Node, Ok, Outcome, System, Txn, Write
+from tests import images
+from tests.processes import ROOT
+
+PROGRAM = Path(__file__).with_name("node.py")
 
 
 class Client:
@@ -31,11 +38,30 @@ class Client:
 class Witness(System):
     workloads = ("echo",)
     defaults = Defaults(nodes=3)
+    image: str = ""
+    """An archive from ``build_image``."""
 
-    def command(self, node: Node) -> list[str]:
+    @property
+    def images(self) -> dict[str, str]:
+        return {"witness": self.image} if self.image else {}
+
+    def command(self, node: Node) -> Command:
         peers = sorted({*node.peers.values(), *map(node.address_of, node.peers)})
-        program = str(Path(__file__).with_name("node.py"))
-        return [sys.executable, program, node.name, f"{node.host}:{node.port()}", *peers]
+        arguments = [node.name, f"{node.host}:{node.port()}", *peers]
+        if self.image:
+            return Command(arguments, image="witness", volumes={"/diaries": node.directory.parent})
+        return Command([sys.executable, PROGRAM, *arguments])
 
     def connect(self, node: Node) -> Client:
         return Client(node)
+
+
+def build_image(folder: Path) -> Path:
+    """Return an archive of an image that holds the witness, and this Python."""
+    root, python = folder / "root", Path(sys.executable).resolve()
+    libraries = Path(sysconfig.get_path("stdlib")), Path(msgspec.__file__).parent
+    images.add_files(root, python, *libraries, ROOT / "hearsay", PROGRAM)
+    variables = [f"PYTHONPATH={ROOT}:{libraries[1].parent}", "DIARIES=/diaries"]
+    return images.build(
+        root, entrypoint=[python, PROGRAM], env=variables, volume=["/data"], workingdir=["/data"]
+    )

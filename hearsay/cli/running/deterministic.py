@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Final
 
 from rich.console import Console
-from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.verdict import Invalid
+from hearsay.cli.progress_bar import stage_bar
 from hearsay.cli.running.run import replay_live
 from hearsay.cli.terminal import Terminal, print_text
 from hearsay.histories.cluster.event import JournalHeader
@@ -35,21 +35,7 @@ _CHANGES_MAX: Final = 5
 
 def make_kernel(source: Path | None) -> ExitCode:
     """Build the kernel unless it is there, and say what is there."""
-    console = Terminal(stderr=True)
-    columns = (TextColumn("{task.description}"), BarColumn(), TimeElapsedColumn())
-    with Progress(
-        *columns, console=console, transient=True, disable=not console.is_terminal
-    ) as bar:
-
-        def show(stage: str, fraction: float | None) -> None:
-            if not bar.tasks or bar.tasks[0].description != stage:
-                for task in bar.task_ids:
-                    bar.remove_task(task)
-                bar.add_task(stage, total=None if fraction is None else 1)
-                if not console.is_terminal:
-                    console.print(stage)
-            bar.update(bar.task_ids[0], completed=fraction)
-
+    with stage_bar() as show:
         kernel = build_kernel(source, show)
     print_text(f"Linux {version_of(kernel)} is ready for --deterministic: {kernel}")
     return ExitCode.VALID

@@ -152,10 +152,15 @@ def _configure_host() -> None:
 def _mount_etc_hosts(addresses: Mapping[str, str]) -> None:
     """Let the names of the hosts resolve, and keep programs from asking the machine's helpers."""
     lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in addresses.items())]
-    with tempfile.NamedTemporaryFile("w", prefix="hearsay-hosts-") as file:
-        print(*lines, sep="\n", file=file, flush=True)
-        os.fchmod(file.fileno(), 0o644)
-        linux.mount(file.name, "/etc/hosts", flags=linux.MS_BIND)
+    with tempfile.TemporaryDirectory(prefix="hearsay-hosts-") as folder:
+        # The file is in a file system of its own: a deleted one could not be mounted into images.
+        linux.mount("tmpfs", folder, "tmpfs")
+        try:
+            (file := Path(folder, "hosts")).write_text("\n".join((*lines, "")))
+            file.chmod(0o644)
+            linux.mount(str(file), "/etc/hosts", flags=linux.MS_BIND)
+        finally:
+            linux.call_libc("umount", os.fsencode(folder))
     with suppress(FileNotFoundError):  # This daemon would answer from the machine's /etc/hosts.
         linux.mount(os.devnull, "/var/run/nscd/socket", flags=linux.MS_BIND)
     for name in ("http_proxy", "https_proxy", "all_proxy"):  # No proxy can be reached from here.
