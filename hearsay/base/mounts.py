@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -22,31 +23,27 @@ class Mount(NamedTuple):
     point: Path
 
 
-def mounts_of(process: int | str = "self") -> list[Mount]:
-    """Return the mounts that a process sees, the latest last; none on a system without /proc."""
-    try:
-        table = Path(f"/proc/{process}/mountinfo").read_bytes()
-    except FileNotFoundError:
-        return []
-    rows = (line.split() for line in table.splitlines())
-    return [Mount(row[2].decode(), _unescape(row[3]), _unescape(row[4])) for row in rows]
-
-
-def translate_path(path: Path, theirs: Sequence[Mount], ours: Sequence[Mount]) -> Path:
-    """Return our name for what is called ``path`` among the mounts ``theirs``, if we have one."""
-    above = (mount for mount in reversed(theirs) if path.is_relative_to(mount.point))
+@lru_cache(maxsize=4096)  # A node in an image waits for this at each of its trapped calls.
+def translate_path(name: str, theirs: bytes, ours: bytes) -> str:
+    """Return our name for another process's file, if we have one, given both ``mountinfo``."""
+    path = Path(name)
+    above = (mount for mount in reversed(_parse(theirs)) if _is_below(path, mount.point))
     if (mount := max(above, key=lambda mount: len(mount.point.parts), default=None)) is None:
-        return path
+        return name
     inner = mount.root / path.relative_to(mount.point)
-    same = (it for it in ours if it.device == mount.device and inner.is_relative_to(it.root))
-    names = [it.point / inner.relative_to(it.root) for it in same]
-    return path if path in names or not names else names[0]
+    same = (it for it in _parse(ours) if it.device == mount.device and _is_below(inner, it.root))
+    names = [str(it.point / inner.relative_to(it.root)) for it in same]
+    return name if name in names or not names else names[0]
 
 
 def mount_points_under(directory: Path) -> set[Path]:
     """Return the mount points below ``directory``, as paths that begin with it."""
+    try:
+        mounts = _parse(Path("/proc/self/mountinfo").read_bytes())
+    except FileNotFoundError:
+        return set()
     real = directory.resolve()
-    below = (mount.point for mount in mounts_of() if real in mount.point.parents)
+    below = (mount.point for mount in mounts if real in mount.point.parents)
     return {directory / point.relative_to(real) for point in below}
 
 
@@ -92,6 +89,17 @@ def move_into(directory: Path, source: Path) -> None:
             entry.rename(target)
         elif target not in mounted and target.is_dir() and not target.is_symlink():
             move_into(target, entry)
+
+
+@lru_cache(maxsize=128)
+def _parse(mountinfo: bytes) -> Sequence[Mount]:
+    """Return the mounts that a process sees, the latest last."""
+    rows = (line.split() for line in mountinfo.splitlines())
+    return [Mount(row[2].decode(), _unescape(row[3]), _unescape(row[4])) for row in rows]
+
+
+def _is_below(path: Path, folder: Path) -> bool:
+    return path.parts[: len(folder.parts)] == folder.parts  # Far faster than ``is_relative_to``.
 
 
 def _unescape(field: bytes) -> Path:

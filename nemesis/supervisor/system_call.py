@@ -14,7 +14,7 @@ from itertools import starmap
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, TypeVar
 
-from hearsay.base.mounts import mounts_of, translate_path
+from hearsay.base.mounts import translate_path
 from hearsay.base.units import SECOND
 from hearsay.system_under_test.processes.syscalls import native_architecture
 from hearsay.system_under_test.processes.users import read_as_owner
@@ -294,9 +294,9 @@ class SystemCall:
             found = [self._resolve(*where) for where in _PATH_ARGUMENTS.get(self.name, ())]
         found = [path for path in found if path[0] == "/"]
         if found and _read_link(f"/proc/{self.tid}/ns/mnt") != _read_link("/proc/self/ns/mnt"):
-            theirs = self.with_proc_access(lambda: mounts_of(self.tid))
-            ours = mounts_of()
-            return [str(translate_path(Path(path), theirs, ours)) for path in found]
+            theirs = self.with_proc_access(lambda: _read_file(f"/proc/{self.tid}/mountinfo"))
+            ours = _read_file("/proc/self/mountinfo")
+            return [translate_path(path, theirs, ours) for path in found]
         return found
 
     def _mapped_files(self) -> list[str]:
