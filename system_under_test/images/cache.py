@@ -68,7 +68,7 @@ def load_image(source: str) -> Image:
         if source.startswith(_REMOTE):
             raise EnvironmentFailure(f"cannot fetch the image {source}: {error}") from error
         raise BadInput(
-            f"cannot unpack the image {source}: {error}; if it is damaged, save it again"
+            f"cannot unpack the image {source}: {error}; save it again, uncompressed"
         ) from error
     return _read(folder, config)
 

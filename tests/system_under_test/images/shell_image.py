@@ -1,0 +1,54 @@
+"""A small image with a shell, and a system that runs a script in it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay import Command, Defaults, Files, Node, System
+from tests import images
+from tests.witness.system import Client
+
+SERVE = "nc -ll -p $PORT -e /bin/cat"
+
+
+def build_image(folder: Path, *options: str) -> Path:
+    root = folder / "shell"
+    images.add_files(root, "/bin/busybox")
+    for name in ("sh", "cat"):
+        (root / "bin" / name).symlink_to("/bin/busybox")
+    for name in ("data", "var", "etc", "run/store"):
+        (root / name).mkdir(parents=True)
+    (root / "var/run").symlink_to("/run")
+    (root / "var/data").symlink_to("../data")
+    (root / "data/seed").write_text("seed\n")
+    (root / "etc/passwd").write_text("store:x:70:70::/data:\n")
+    return images.build(
+        root,
+        *options,
+        entrypoint=["sh", "-c"],
+        cmd=["echo default"],
+        env=["COLOUR=red", "SIZE=1"],
+        volume=["/var/data"],
+        workingdir=["/data"],
+    )
+
+
+class Shell(System):
+    workloads = ("echo",)
+    defaults = Defaults(nodes=1)
+    files = Files(syncs_directories=True)
+    archive: str = ""
+    script: str = f"exec {SERVE}"
+
+    @property
+    def images(self) -> dict[str, str]:
+        return {"shell": self.archive}
+
+    def command(self, node: Node) -> Command:
+        return Command([self.script], {"PORT": node.port()}, image="shell")
+
+    def connect(self, node: Node) -> Client:
+        return Client(node)
+
+
+system = Shell()
