@@ -52,6 +52,7 @@ nav:
       - tutorial.md
   - How-to guides:
       - your-own-system.md
+      - images.md
       - elsewhere.md
       - faults.md
       - report.md

@@ -38,6 +38,8 @@ class Capability(Enum):
     CLOCK = auto()
     MEMBERSHIP = auto()
     TRANSFER = auto()
+    UPGRADE = auto()
+    DOWNGRADE = auto()
 
 
 class NodeControl(Protocol):
@@ -169,6 +171,18 @@ class MemberControl(Protocol):
         """Hand leadership to ``target``."""
 
 
+class VersionControl(Protocol):
+    """The versions of the system that the nodes run."""
+
+    def known_versions(self) -> Sequence[str]:
+        """Return all versions, oldest first."""
+
+    def node_versions(self) -> Mapping[NodeId, str]: ...
+
+    def set_version(self, node: NodeId, version: str) -> None:
+        """Let the node run ``version`` from its next start on."""
+
+
 class CustomFaultControl(Protocol):
     """The faults that a system defines itself, and knows by name."""
 
@@ -199,6 +213,7 @@ class Controls:
     disks: DiskControl
     clocks: ClockControl
     members: MemberControl
+    versions: VersionControl | None = None
     custom: CustomFaultControl | None = None
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
     reports_leader: bool = True

@@ -18,6 +18,7 @@ from hearsay.nemesis.faults.disk import AnyDiskFault
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.faults.network import NetworkFault, Partition, degraded_name
 from hearsay.nemesis.faults.process import ProcessFault
+from hearsay.nemesis.faults.upgrade import Downgrade, Upgrade
 from hearsay.nemesis.links.conditions import CUT
 
 
@@ -38,6 +39,8 @@ Fault: TypeAlias = (
     | AnyDiskFault
     | AnyDamageFault
     | MembershipFault
+    | Upgrade
+    | Downgrade
     | Custom
     | HealAll
 )

@@ -62,6 +62,7 @@ from hearsay.nemesis.faults.network import (
     Throttle,
 )
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
+from hearsay.nemesis.faults.upgrade import Downgrade, Upgrade
 from hearsay.nemesis.links.conditions import RPC_FAULT_PHRASES, Distribution, Slow
 from hearsay.nemesis.partition import RING_NODES_MIN
 from hearsay.nemesis.schedule import TimedFault
@@ -246,6 +247,13 @@ def _on_nodes(fault: Callable[[Target], Fault]) -> TemplateFactory:
         return [fault(target) for target in targets]
 
     return templates
+
+
+def _rollbacks(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
+    return [
+        _series(2_000, 0, *[Upgrade(AnyNode())] * count, *[Downgrade(AnyNode())] * count)
+        for count in sorted({1, len(nodes)})
+    ]
 
 
 def _on_links(fault: Callable[[Target], Fault]) -> TemplateFactory:
@@ -527,6 +535,14 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         "leadership is transferred again and again",
         fixed_templates(*(_series(500, 0, fault) for fault in _TRANSFERS)),
     ),
+    "upgrade": FaultKind(
+        "nodes are restarted with the system's next version, one at a time",
+        fixed_templates(
+            Upgrade(Leader()), Upgrade(Follower()), Upgrade(AnyNode()), Downgrade(AnyNode())
+        ),
+    ),
+    "upgrade:forward": FaultKind("no node goes back, even if the system allows that"),
+    "upgrade:back": FaultKind("one node or all are upgraded, and then go back", _rollbacks),
 }
 """Every kind, followed by its variants."""
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import NoTarget
 from hearsay.nemesis.faults.base import ClusterView, LinkFault, NodeFault
-from hearsay.nemesis.target import All, Named, ResolvedTarget, minority_size
+from hearsay.nemesis.target import All, AnyNode, Named, ResolvedTarget, Role, minority_size
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,9 @@ class Outage:
                     pass
         return cls(frozenset(stopped), frozenset(unavailable | stopped), frozenset(removed))
 
-    def choose(self, fault: NodeFault, view: ClusterView) -> ResolvedTarget:
+    def choose(
+        self, fault: NodeFault, view: ClusterView, eligible: Collection[NodeId] = ()
+    ) -> ResolvedTarget:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
         1. If the target is a role, such as the leader, overlapping faults must leave a majority in
@@ -56,6 +58,7 @@ class Outage:
         2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
            leave no majority, the result's ``note`` reports it.
         3. Whatever the target, damage stays on the same minority throughout a run.
+        4. If a role stands for a node that is not ``eligible``, one that is takes its place.
 
         Raises:
             NoTarget: None of the targets runs, or no majority would be left.
@@ -68,6 +71,12 @@ class Outage:
         if not candidates:
             raise NoTarget("every node is already out of action")
         hit = view.resolve(fault.target, () if is_explicit else candidates)
+        if eligible and not is_explicit and not set(hit.nodes).issubset(eligible):
+            if not (others := [node for node in candidates if node in eligible]):
+                raise NoTarget(_describe_nodes([*eligible], "next, but out of action"))
+            hit = view.resolve(
+                fault.target if isinstance(fault.target, Role) else AnyNode(), others
+            )
         if fault.damages and view.damaged is not None:
             hit = _limit_damage(hit, () if is_explicit else candidates, view.damaged, view)
         nodes = tuple(node for node in hit.nodes if node in candidates)

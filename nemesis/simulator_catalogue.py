@@ -12,6 +12,7 @@ from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import needs_files
 from hearsay.nemesis.faults.network import LinkConditionFault
 from hearsay.nemesis.faults.process import CrashAt
+from hearsay.nemesis.faults.upgrade import Upgrade
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
     FaultKind,
@@ -22,6 +23,8 @@ from hearsay.nemesis.target import AnyNode, Follower, Leader, Minority
 
 
 def _why_not_simulated(fault: Fault) -> str | None:
+    if isinstance(fault, Upgrade):
+        return "simulated nodes have only one version"
     if needs_files(fault):
         return "simulated nodes have no files"
     if isinstance(fault, LinkConditionFault) and isinstance(fault.condition, ByteCondition):

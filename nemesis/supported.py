@@ -157,8 +157,13 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
         Capability.MEMBERSHIP: ("add_node", "remove_node"),
         Capability.TRANSFER: ("transfer_leadership",),
     }
+    if len(system.versions) < 2:
+        missing[Capability.UPGRADE] = 'needs versions = ("OLD", "NEW") for that'
+    if not system.allows_downgrade:
+        missing[Capability.DOWNGRADE] = "needs allows_downgrade = True for that"
     if not overrides(system, "command"):
-        missing |= dict.fromkeys((Capability.TERMINATE, *_OPT_IN), "runs outside Hearsay")
+        local = (Capability.TERMINATE, Capability.UPGRADE, *_OPT_IN)
+        missing |= dict.fromkeys(local, "runs outside Hearsay")
         methods |= {Capability.KILL: ("kill", "start"), Capability.PAUSE: ("pause", "resume")}
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields
 from difflib import get_close_matches
@@ -55,6 +55,7 @@ def validate_system(system: System) -> None:
         _check_names(system)
         _check_methods(system)
         _check_attributes(system)
+        _check_programs(system)
     except ValueError as error:
         raise BadOption("--system", str(error)) from error
     nodes_by_role(system)
@@ -163,21 +164,30 @@ def _check_attributes(system: System) -> None:
         )
     require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
     require_positive(f"{name}.recovery_timeout_s", system.recovery_timeout_s)
-    if system.automatic_failover not in (True, False):
-        raise ValueError(f"{name}.automatic_failover is {system.automatic_failover!r}, not a bool")
+    for flag in ("automatic_failover", "allows_downgrade"):
+        if (value := getattr(system, flag)) not in (True, False):
+            raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
     if system.stall_max_s is not None:
         require_positive(f"{name}.stall_max_s", system.stall_max_s)
     if not require_tuple(f"{name}.ports", ports):
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
     if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
         raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
+    if system.network not in NETWORKS:
+        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
+
+
+def _check_programs(system: System) -> None:
+    name = type(system).__name__
     images: object = system.images
     if not isinstance(images, Mapping) or not all(
         isinstance(key, str) and isinstance(source, str | Path) for key, source in images.items()
     ):
         raise ValueError(f'{name}.images is {images!r}, not a dict such as {{"db": "db.tar"}}')
-    if system.network not in NETWORKS:
-        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
+    versions = require_tuple(f"{name}.versions", system.versions)
+    texts = {version for version in versions if isinstance(version, str)}
+    if not isinstance(versions, Sequence) or len(texts) < len(versions):
+        raise ValueError(f"{name}.versions is {versions!r}, not a tuple of different names")
 
 
 # --- options ---------------------------------------------------------------------------

@@ -50,6 +50,7 @@ class Node:
         workload: The name of the run's workload: "register".
         role: Its role, one of ``System.roles``; "" if the system has none.
         roles: The names of the nodes of each role: ``node.roles["shard"] == ("n1", "n2")``.
+        version: The one of ``System.versions`` that it runs; "" if the system names none.
         starts: How often the node has been started so far.  In ``System.command``, 0 means that
             this is its first start, and anything else that it is a restart.  It is 0 again after a
             fault has deleted the node's directory.
@@ -72,6 +73,7 @@ class Node:
     workload: str = ""
     role: str = ""
     roles: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    version: str = field(default="", compare=False)
     starts: int = field(default=0, compare=False)
     wipes: int = field(default=0, compare=False)
     is_damaged: bool = field(default=False, compare=False)

@@ -144,6 +144,10 @@ class System(abc.ABC):
         roles: The number of nodes of each role: ``{"router": 1, "shard": 3}`` makes n0 a router and
             n1 to n3 shards, and fixes ``--nodes``.  Your methods find it in ``node.role`` and
             ``node.roles``, and faults can target a role.
+        versions: Names for the versions of your system, oldest first: ``("3.4", "3.5")``.  All
+            nodes begin with the first, ``--faults upgrade`` moves them on, and ``command`` must
+            start ``node.version``.
+        allows_downgrade: True if a node may go back to the previous version, with its data.
         start_timeout_s: The seconds that a node may take to listen, and half of those that it may
             then take to get ready for the run.
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
@@ -165,6 +169,8 @@ class System(abc.ABC):
     inspector: str = ""
     workloads: Sequence[str | Workload] = ()
     roles: Mapping[str, int] = MappingProxyType({})
+    versions: Sequence[str] = ()
+    allows_downgrade: bool = False
     start_timeout_s: float = 30.0
     stall_max_s: float | None = None
     recovery_timeout_s: float = 60.0

@@ -75,6 +75,9 @@ class FakeSystem:
             self.dead.add(node)
             self.paused.discard(node)
 
+    async def terminate(self, node: NodeId) -> None:
+        await self.kill(node)
+
     async def start(self, *nodes: NodeId) -> None:
         for node in nodes:
             self.note(f"start {node}")

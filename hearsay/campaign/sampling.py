@@ -161,6 +161,11 @@ _FAULT_MIXES: Final = (
     _FaultMix(
         8, ("partition:slow", "pause", "membership:transfer"), skips=1, keys=15, always=_BURSTS
     ),
+    # Only these runs get past a system's first version.
+    _FaultMix(36, ("upgrade", "partition"), preferred=_SERIAL),
+    _FaultMix(34, ("upgrade",), extra=1),
+    _FaultMix(20, ("upgrade", "kill", "power"), preferred=_SERIAL),
+    _FaultMix(16, ("upgrade:back", "partition"), preferred=_SERIAL),
 )
 
 

@@ -21,6 +21,7 @@ from hearsay.report.text import (
     metric_lines,
     reason_lines,
 )
+from hearsay.report.versions import version_lines
 from hearsay.runs.verdict_file import verdict_message
 
 
@@ -34,7 +35,7 @@ def print_run_summary(
     """
     verdict = run.overall
     path = shlex.quote(str(run.path))
-    counts = _statistics_lines(run)
+    counts = [*_statistics_lines(run), *version_lines(run.options, run.events)]
     warnings = [f"warning: {it}" for it in run.warnings]
     if not isinstance(verdict, Invalid):
         counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]

@@ -174,6 +174,7 @@ class LiveSystem:
             disks=self.disks,
             clocks=clocks,
             members=operator,
+            versions=nodes,
             custom=operator,
             roles=roles,
             reports_leader=knows_leader(system),

@@ -160,6 +160,7 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         inspector=inspector_of(system),
         stall_max_s=system.stall_max_s,
         automatic_failover=system.automatic_failover,
+        versions=tuple(system.versions),
     )
     inspector_class(options)  # An error in its name must not show only when the run is over.
     return apply_guarantee(options, workload, system.promises)

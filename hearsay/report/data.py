@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hearsay.analysis.messages import NO_MESSAGES, Messages
@@ -52,6 +52,7 @@ class ReportData:
         bisection_narrative: What happened in the interval that it has found.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
+        versions: A line for each node on the versions that it ran.
         metrics: What was measured, by name.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
@@ -72,6 +73,7 @@ class ReportData:
     bisection_narrative: Narrative | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
+    versions: Sequence[str] = ()
     metrics: Mapping[str, Metric] = field(default_factory=dict)
     messages: Messages = NO_MESSAGES
     routes: Mapping[int, str] = field(default_factory=dict)

@@ -28,6 +28,7 @@ from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
 from hearsay.report.narrative import abridged, narrative_between, narrative_of
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
+from hearsay.report.versions import version_lines
 from hearsay.report.wording import printable
 from hearsay.runs.options import format_options
 from hearsay.runs.record import RunRecord
@@ -169,6 +170,7 @@ def _write_report(
             bisection_narrative=bisection_narrative,
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warnings,
+            versions=version_lines(record.options, events),
             metrics=analysis.metrics,
             messages=messages,
             routes=routes,

@@ -343,6 +343,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     """The ``System.stall_max_s`` of the system, for the same reason."""
     automatic_failover: bool = True
     """The ``System.automatic_failover`` of the system, for the same reason."""
+    versions: tuple[str, ...] = ()
+    """The ``System.versions`` of the system, for the same reason."""
     images: dict[str, str] = {}
     """The digest of each of ``System.images``; a repetition of the run must have the same."""
     branches: dict[int, int] = {}

@@ -48,6 +48,7 @@ EFFECTS: Final = {
     "calls": Effect.DEGRADES_LINKS,
     "kill": _ENDS,
     "kill:terminate": _ENDS | Effect.TRANSFERS_LEADERSHIP,
+    "upgrade": _ENDS | Effect.TRANSFERS_LEADERSHIP,
     "pause": Effect.PAUSES_PROCESS,
     "crash": Effect.MAY_END_PROCESS,
     "crash:torn": _ENDS,

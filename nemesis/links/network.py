@@ -139,6 +139,7 @@ class NodeViews:
             workload=self._workload,
             role=next((role for role, nodes in self._roles.items() if node in nodes), ""),
             roles=self._roles,
+            version=next(iter(self._system.versions), ""),
             images=self._images,
         )
 

@@ -21,7 +21,7 @@ from collections.abc import (
     Sequence,
 )
 from contextlib import AsyncExitStack, closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from functools import partial
 from typing import Any, Final, Literal, TypeAlias
@@ -109,6 +109,8 @@ class _Member:
     start_task: asyncio.Task[None] | None = None
     has_died: bool = False
     is_in_image: bool = False
+    commands: dict[str, Command] = field(default_factory=dict)
+    """The latest command for each version that it has run."""
 
     @property
     def running(self) -> bool:
@@ -189,7 +191,7 @@ class Nodes:
             return
         if node.user is not None:
             _chown_files(node, node.user)
-        member.first_command = await self.guarded.command(node, self._view_of(node))
+        member.first_command = await self._command(node)
         options = ["--listens", f"{node.host}:{node.port()}", "--directory", str(node.directory)]
         options += [] if node.user is None else ["--user", node.user]
         log = node.directory / LOG_FILE
@@ -199,6 +201,18 @@ class Nodes:
             member.process.wait_until_ready = partial(self._wait_until_ready, name)
         for hook in self.hooks:
             hook.prepare(node)
+
+    async def _command(self, node: Node) -> Command:
+        views = [replace(it, version=self[it.name].version) for it in self._view_of(node)]
+        command = await self.guarded.command(node, tuple(views))
+        commands = self._members[node.name].commands
+        commands[node.version] = command
+        if len(same := [version for version, it in commands.items() if it == command]) > 1:
+            self.guarded.report_user_error(
+                f"command() returned the same for the versions {' and '.join(same)}, so an upgrade"
+                " tests nothing; let it depend on node.version"
+            )
+        return command
 
     async def cancel_starts(self) -> None:
         """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
@@ -566,7 +580,7 @@ class Nodes:
         name = NodeId(node.name)
         await self._notify_stopped(name)
         command, member.first_command = member.first_command, None
-        command = command or await self.guarded.command(node, self._view_of(node))
+        command = command or await self._command(node)
         # Before the hooks: a power loss could undo what is made after them.
         make_volumes(command, node.images, node.directory)
         environment = {TRACE_ENV_VAR: str(node.trace)}
@@ -597,6 +611,15 @@ class Nodes:
 
     def admit_clients(self, node: NodeId) -> None:
         self._members[node].transition("serve")
+
+    def known_versions(self) -> Sequence[str]:
+        return self.guarded.system.versions
+
+    def node_versions(self) -> Mapping[NodeId, str]:
+        return {NodeId(node.name): node.version for node in self.all}
+
+    def set_version(self, node: NodeId, version: str) -> None:
+        self._members[node].node = replace(self[node], version=version)
 
     def record_damage(self, node: NodeId, *, is_wiped: bool) -> None:
         """Let ``System.command`` know of damage; after a wipe, the next start is a first one."""
