@@ -10,6 +10,7 @@ from typing import TypeVar
 from hearsay.analysis.final_reads import with_final_order, with_final_reads
 from hearsay.analysis.guarantees import with_guarantee
 from hearsay.base.errors import BadInput
+from hearsay.base.installation import installation_problem
 from hearsay.checker.anomaly_times import with_anomaly_times
 from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
@@ -83,7 +84,8 @@ def run_guarded(check: Callable[[], VerdictT]) -> VerdictT | Inconclusive:
     except (UnknownCall, BadInput):
         raise
     except Exception as error:  # noqa: BLE001  A checker that crashes has proven nothing.
-        return Inconclusive(Cause.CHECKER_CRASHED, f"{type(error).__name__}: {error}")
+        problem = installation_problem(error) or f"{type(error).__name__}: {error}"
+        return Inconclusive(Cause.CHECKER_CRASHED, problem)
 
 
 def journal_checks(

@@ -16,6 +16,7 @@ from types import CodeType, FrameType
 from typing import Any, Final, TypeAlias, TypeVar
 
 from hearsay.base.errors import BadInput
+from hearsay.base.installation import loader_error
 
 T = TypeVar("T")
 _JobQueue: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
@@ -64,11 +65,14 @@ class UserException(Exception):
     """
 
     def __init__(self, error: BaseException, location: str | None) -> None:
-        text = ": ".join(line.strip() for line in str(error).splitlines())
+        unloadable = loader_error(error)
+        text = ": ".join(line.strip() for line in str(unloadable or error).splitlines())
         self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
         super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error
-        if isinstance(error, Exception):
+        if unloadable is not None:  # From ctypes it is an OSError, but no node is to blame.
+            self.is_user_error = True
+        elif isinstance(error, Exception):
             # Library errors and decoding errors may come from a bad answer, not from a user's bug.
             is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
             self.is_user_error = is_plain and isinstance(error, USER_ERROR_TYPES)

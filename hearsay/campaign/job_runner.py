@@ -19,6 +19,7 @@ from msgspec import structs
 
 from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.installation import installation_problem
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob, WorkerSettings
@@ -96,10 +97,10 @@ def run_job(settings: WorkerSettings, job: Job) -> Record:
         problem = str(error)
         is_bad_input = True
     except (HearsayError, HistoryError, OSError) as error:
-        problem = str(error)
+        problem = installation_problem(error) or str(error)
         is_bad_input = False
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
-        problem = _describe_crash(error)
+        problem = installation_problem(error) or _describe_crash(error)
         is_bad_input = False
     record = failure_record(job, problem, _elapsed_s(clock))
     if isinstance(record, TaskResult):

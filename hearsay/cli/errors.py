@@ -8,6 +8,7 @@ import traceback
 
 from hearsay.base.errors import HearsayError
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.installation import installation_problem
 from hearsay.histories.errors import HistoryError, UnwritableHistory
 
 
@@ -26,6 +27,8 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
         case OSError(errno=errno.ENOSPC):
             line = "no space left on the disk; 'hearsay runs --prune' deletes old runs"
             return line, ExitCode.ENVIRONMENT
+        case _ if missing := installation_problem(error):
+            return f"{missing}; see {_save_traceback(error)}", ExitCode.ENVIRONMENT
         case OSError():
             line = f"the environment failed: {text}; see {_save_traceback(error)}"
             return line, ExitCode.ENVIRONMENT

@@ -34,7 +34,7 @@ def write_parquet(history: History, path: Path) -> None:
     try:
         import pyarrow
         from pyarrow import parquet
-    except ImportError as error:
+    except ModuleNotFoundError as error:
         raise BadInput("--to parquet: needs pyarrow; install it: pip install pyarrow") from error
     types = {bool: "bool", int: "int64", float: "double", str: "string", bytes: "binary"}
     arrays = {}

@@ -20,6 +20,7 @@ import os
 import re
 import resource
 import select
+import shutil
 import signal
 import socket
 import sys
@@ -134,7 +135,12 @@ def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
         user_variables = ("HOME", "USER", "LOGNAME", "TMPDIR")
         environment |= {name: account["env"][name] for name in user_variables}
     die_with_parent(launcher_pid)  # Only now: changing the user clears the parent-death signal.
-    os.execvpe(options.command[0], options.command, environment)  # noqa: S606  The user's own.
+    try:
+        os.execvpe(options.command[0], options.command, environment)  # noqa: S606  The user's own.
+    except FileNotFoundError as error:
+        if shutil.which(options.command[0], path=environment.get("PATH")):
+            raise OSError("it exists, but its dynamic loader or #! interpreter does not") from error
+        raise
 
 
 def _watch(program_pid: int, main_pid: int | None, harness_pidfd: int, address: str) -> None:

@@ -194,7 +194,7 @@ def _make_workers(
         return LocalWorkers(settings, 4 * jobs, on_tick, spare=3 * jobs)
     try:
         from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
-    except ImportError as error:
+    except ModuleNotFoundError as error:
         raise BadInput(
             f"Dask is not installed ({error}); install it: pip install distributed"
         ) from error
