@@ -28,6 +28,7 @@ from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
+from hearsay.system_under_test.user_code.remote_commands import remote_commands
 from hearsay.system_under_test.user_code.threads import (
     Job,
     UserLoop,
@@ -139,11 +140,23 @@ class GuardedSystem:
             command = replace(command, entrypoint=False)
             first, *others = (shlex.join(map(str, program)) for program in argv)
             argv = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
+        self._require_local(list(map(str, argv)))
         return replace(
             command,
             argv=[str(argument) for argument in argv],
             env={str(k): str(v) for k, v in env.items()},
         )
+
+    def _require_local(self, argv: Sequence[str]) -> None:
+        """Refuse a command whose server Hearsay could not end, unless the system ends it."""
+        ends_it = overrides(self.system, "kill") and overrides(self.system, "teardown")
+        if not ends_it and (program := next(remote_commands(argv), None)):
+            raise UserCodeFailed(
+                f"--system: command() uses {program}, so faults would miss the server, and it would"
+                " outlive the run; name its image, with Command([...], image=...) ('hearsay docs"
+                " images'), or inherit from Controlled and define address() in place of command()"
+                " ('hearsay docs elsewhere')"
+            )
 
     async def address(self, node: Node) -> tuple[str, int]:
         """Return the IPv4 address and port at which ``node`` is already running.

@@ -268,3 +268,25 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     assert result.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in result.sentence
     assert (tmp_path / result.logs / "run.json").is_file()
+
+
+@pytest.mark.parametrize(
+    ("argv", "code", "text"),
+    [
+        (["/nowhere/docker", "run", "etcd"], 2, "hearsay docs images"),
+        (["./orphan"], 4, "interpreter"),
+        (["./absent"], 4, "No such file"),
+    ],
+)
+def test_a_command_that_cannot_be_a_node_is_explained(
+    tmp_path: Path, argv: list[str], code: int, text: str
+) -> None:
+    class Unfit(Idle):
+        def command(self, node: Node) -> list[str]:
+            (script := node.directory / "orphan").write_text("#!/nowhere/sh")
+            script.chmod(0o755)
+            return argv
+
+    message, exit_code = failure_of(tmp_path, Unfit())
+    assert exit_code == code
+    assert text in message
