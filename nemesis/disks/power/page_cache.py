@@ -34,6 +34,7 @@ _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
+_OUTSIDE_ADVICE: Final = "; let Files(durable=...) name the data, and keep them in node.directory"
 _LISTED_FILES_MAX: Final = 4
 
 
@@ -289,8 +290,9 @@ class PageCache:
         parts += [
             f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
         ]
+        advice = _OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
         return Evidence(
-            f"{self._directory.name} {', and '.join(parts)}", bool(reached and not missed)
+            f"{self._directory.name} {', and '.join(parts)}{advice}", bool(reached and not missed)
         )
 
     def _format_paths(self, paths: Sequence[Path]) -> str:

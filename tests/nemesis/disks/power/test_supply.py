@@ -239,6 +239,13 @@ def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it
     assert machine.cut().effect is effect
 
 
+def test_a_loss_that_misses_a_file_outside_names_the_remedy(machine: Machine) -> None:
+    machine.run("new('a', b'x')")
+    assert "Files(durable=" not in str(machine.cut())
+    machine.run("new('a', b'x'); new('../log', b'x')")
+    assert "Files(durable=" in str(machine.cut())
+
+
 def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
     with machine_in(tmp_path, durable=("d/**", "meta")) as machine:
         machine.run("mkdir('../v'); symlink('../v', 'd'); new('meta', b'x'); new('../log', b'x')")
