@@ -27,6 +27,8 @@ class FinalAnswersChecker:
         for op in history.ops:
             if op.invoked >= history.last_reads_from:
                 finals[op.node].append(op)
+        if any(ops for node, ops in finals.items() if node):
+            finals.pop("", None)  # These calls reached no node.
         found = [
             Anomaly(
                 "no-final-answer",

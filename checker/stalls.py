@@ -82,15 +82,18 @@ def _stalls(
         for first, last in ((max(a, since), min(b, until)) for a, b in gaps):
             if last - first <= STALL_MIN_NS:
                 continue
-            to_healthy = (it for it in calls if it.node in healthy and it.began_ns < last)
+            # A smart client that cannot connect names no node: it had all of them to choose from.
+            targets = healthy | {""}
+            to_healthy = (it for it in calls if it.node in targets and it.began_ns < last)
             for chain in _split_at_gaps(it for it in to_healthy if it.stalled_until_ns > first):
                 began = max(first, chain[0].began_ns)
                 ended = min(last, max(it.stalled_until_ns for it in chain))
-                stuck = sorted({it.node for it in chain}, key=natural_key)
+                stuck = sorted({it.node for it in chain if it.node}, key=natural_key)
                 # Clients that change nodes all end up at one that hangs, though the others serve.
                 recent = _ops_between(history, began - _GAP_MAX_NS, ended)
                 in_use = healthy & {op.node for op in recent}
-                if ended - began > STALL_MIN_NS and 2 * len(stuck) > len(in_use):
+                hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
+                if ended - began > STALL_MIN_NS and hits_most:
                     excuse = next((it.text for it in overloads if began <= it.time <= ended), "")
                     yield Stall(began, ended, tuple(stuck), len(chain), excuse=excuse)
 
@@ -110,7 +113,8 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             "stall",
             f"no {stall.service or 'call'} succeeded for {stall.duration_ns / 1e9:.1f} s"
             f" from {format_seconds(stall.began_ns)} on,"
-            f" although a majority was healthy and connected; {join_names(stall.nodes)} got"
+            f" although a majority was healthy and connected;"
+            f" {join_names(stall.nodes or ['the system'])} got"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
             source=SOURCE,
@@ -160,7 +164,7 @@ def _unserved_calls(
         (it.began - INJECTION_MAX_NS for it in history.faults), default=FOREVER
     )
     calls = []
-    for op in ops:
+    for op in (it for it in ops if it.node or it.index in ends):
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = isinstance(op.outcome, Indeterminate) and ended > fault_free_until_ns

@@ -55,7 +55,7 @@ class OperationClient(Protocol):
 
     @property
     def last_node(self) -> str:
-        """Return the last node contacted for the latest call; "" before the first call."""
+        """Return the last node contacted for the latest call; "" if none is known."""
 
     @property
     def connecting(self) -> bool:
@@ -103,6 +103,7 @@ class GuardedClient(OperationClient):
         self._attributes: Mapping[str, object] = {}
         """The latest client's attributes; ``last_node`` needs them even after it was closed."""
         self._class_last_node: object = None
+        self._is_call_sent = False
 
     @property
     def connected(self) -> bool:
@@ -115,6 +116,8 @@ class GuardedClient(OperationClient):
     @property
     def last_node(self) -> str:
         """Return the node that got the last call: the client's ``asked``, or else its own node."""
+        if self._system.system.clients.smart and not self._is_call_sent:
+            return ""  # Its ``connect`` may have tried any node.
         # This runs no code of the user, which could block.
         name = self._attributes.get("asked", self._class_last_node)
         return name if isinstance(name, str) and name in self._node.members else self._node.name
@@ -125,8 +128,10 @@ class GuardedClient(OperationClient):
         The caller must abandon a call that takes too long.
         """
         if self._client is None or self._start_job is None or self._connecting is not None:
+            self._is_call_sent = False
             self._in_flight = spawn(self._connect_and_send(call, done))
             return
+        self._is_call_sent = True
         prefixed = with_prefix(call, self._node.prefix) if self._node.prefix else call
         self._system.sent_kinds.record(call)
         on_result = partial(self._on_result, call, done)
@@ -276,7 +281,7 @@ class RoutedClient(OperationClient):
 
     @property
     def last_node(self) -> str:
-        """Return the node that the latest call went to; "" before the first."""
+        """Return the node that the latest call went to; "" if none is known."""
         return self._clients[self._current_node].last_node if self._current_node else ""
 
     @property

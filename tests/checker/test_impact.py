@@ -107,6 +107,7 @@ def test_only_a_healthy_majority_can_stall(
     ("during", "seconds"),
     [
         (lambda _: None, 0),
+        (lambda _: ("", 0, Failed("a smart client cannot connect")), 6),
         (lambda second: None if 3.05 < second < 8.85 else ("n1", 0, Failed("no")), 0),
         (lambda second: ("n1", 9, Ok()) if second < 3.2 else None, 6),
         (lambda second: ("n1", 9, Indeterminate("late")) if second < 3.2 else None, 0),

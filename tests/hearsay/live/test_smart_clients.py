@@ -68,6 +68,22 @@ async def test_a_process_keeps_its_smart_client_when_its_node_dies_for_good(
     assert [(node.process, node.name) for node in system.connected] == [(0, "n0"), (1, "n1")]
 
 
+class Unreachable(Redirected):
+    def connect(self, node: Node) -> Redirected:
+        raise ConnectionRefusedError(node.peers)
+
+
+@pytest.mark.parametrize(("smart", "blamed"), [(True, ""), (False, "n0")])
+async def test_a_failed_connect_names_a_node_only_if_the_client_has_no_choice(
+    tmp_path: Path, smart: bool, blamed: str
+) -> None:
+    async with LiveSystem(Unreachable(smart=smart), 1, tmp_path, random.Random(1)) as nodes:
+        client = nodes.client(ProcessId(0), 0)
+        assert isinstance(await client.call(Write("k", 1)), Failed)
+        assert client.last_node == blamed
+        await client.close()
+
+
 class Stuck(Idle):
     def unsettled(self, nodes: Sequence[Node]) -> Settling:
         name = nodes[0].name
