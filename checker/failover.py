@@ -10,11 +10,17 @@ from msgspec import UNSET, Struct
 
 from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
+from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.call import Ok
 from hearsay.histories.cluster.connectivity import forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.formatting import format_count
+from hearsay.histories.history import History
+from hearsay.histories.op_classes import ops_by_class
+
+NEVER_ELECTED: Final = "no leader was ever elected"
 
 LONG_ATTEMPT_NS: Final = 10 * SECOND
 MANY_ATTEMPTS: Final = 5
@@ -60,13 +66,23 @@ def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
     return Inconclusive(Cause.NO_FAILOVER, message) if has_tried and message else None
 
 
+def check_leader_elected(events: Sequence[Event], history: History) -> Inconclusive | None:
+    """Return the verdict on a run in which no node was seen to lead, and no change succeeded."""
+    if not (evidence := _no_leader_evidence(events)):
+        return None
+    ops = tuple(ops_by_class(history).get("changes") or history.ops)
+    if not ops or any(isinstance(op.outcome, Ok) for op in ops):
+        return None
+    ending = f"most frequent reason of failed calls: {reasons_of(History(ops))[0].text}"
+    return Inconclusive(Cause.NOT_SERVING, f"{NEVER_ELECTED} ({evidence}); {ending}")
+
+
 def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
     """Return the verdict on a run whose system should have named a leader, if it never did."""
-    notes = [it.text for it in events if isinstance(it, Note) and it.topic == "leader"]
-    if not notes or any(isinstance(it, FaultBegan) and it.leader for it in events):
+    if not (evidence := _no_leader_evidence(events)):
         return None
     advice = "correct that method, or declare automatic_failover = False"
-    return Inconclusive(Cause.NO_FAILOVER, f"{notes[0]}, so no failover could be seen; {advice}")
+    return Inconclusive(Cause.NO_FAILOVER, f"{evidence}, so no failover could be seen; {advice}")
 
 
 def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
@@ -86,3 +102,10 @@ def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
         " --failover-time (or a longer --fault-time), or declare automatic_failover = False in your"
         " system's class"
     )
+
+
+def _no_leader_evidence(events: Sequence[Event]) -> str:
+    """Return the journal's note that the system never named a leader; "" if it did, or cannot."""
+    if any(isinstance(it, FaultBegan) and it.leader for it in events):
+        return ""
+    return next((it.text for it in events if isinstance(it, Note) and it.topic == "leader"), "")

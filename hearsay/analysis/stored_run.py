@@ -19,7 +19,7 @@ from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.failover import check_failover, check_leader_named
+from hearsay.checker.failover import check_failover, check_leader_elected, check_leader_named
 from hearsay.checker.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
@@ -93,13 +93,7 @@ def analyze(
     """
     run = resolve_in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
-    try:
-        workload = workload_of(record.options, objects) if with_workload else None
-        checkers = () if workload is None else checkers_of(record.options, workload)
-    except BadInput as error:
-        other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
-        hint = other if record.options.workload_place else ""
-        raise BadInput(f"{run.record}: {error}{hint}") from error
+    workload, checkers = _load_workload(run, record, objects) if with_workload else (None, ())
     journal = read_journal(run.journal)
     history = history_of(journal)
     inspector = load_inspector(run, record, journal.events, history)
@@ -152,7 +146,9 @@ def analyze(
             impact = structs.replace(impact, attempts=())
         is_paced = any(isinstance(it, JournalHeader) and it.is_paced for it in cluster_events[:1])
         failover_verdict = check_failover(impact.attempts)
-        if record.options.automatic_failover and impact.faults and len(nodes) > 1:
+        if (election := check_leader_elected(cluster_events, history)) is not None:
+            verdicts = {"election": election, **verdicts}  # First, since it explains the others.
+        elif record.options.automatic_failover and impact.faults and len(nodes) > 1:
             failover_verdict = failover_verdict or check_leader_named(cluster_events)
         if is_paced and failover_verdict is not None:
             verdicts["failover"] = failover_verdict
@@ -201,3 +197,15 @@ def checks_of(
         checker.name: partial(run_checker, checker, history, budget) for checker in checkers
     }
     return checks | journal_checks(events, history, traces)
+
+
+def _load_workload(
+    run: RunDirectory, record: RunRecord, objects: UserObjects
+) -> tuple[Workload, tuple[Checker, ...]]:
+    try:
+        workload = workload_of(record.options, objects)
+        return workload, checkers_of(record.options, workload)
+    except BadInput as error:
+        other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
+        hint = other if record.options.workload_place else ""
+        raise BadInput(f"{run.record}: {error}{hint}") from error

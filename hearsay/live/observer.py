@@ -16,6 +16,7 @@ from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, ProxyPort, Up
+from hearsay.histories.cluster.poll import LEADER
 from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.system import overrides
 
@@ -88,7 +89,11 @@ class Observer:
         """Say which of the system's methods never gave a useful answer."""
         for text in self._system.polling.warnings():
             yield Note(time=self._now(), text=text, topic="polls")
-        if self._has_polled_leader and not self._has_seen_leader:
+        if self._has_seen_leader or LEADER in self._system.polling.roles_seen:
+            return
+        if text := self._system.polling.no_leader_evidence():
+            yield Note(time=self._now(), text=text, topic="leader")
+        elif self._has_polled_leader:
             yield Note(time=self._now(), text="leader() never named a node", topic="leader")
 
     def _write(self, *observations: Observation) -> None:

@@ -225,7 +225,7 @@ async def _await_first_settling(options: RunOptions, run: RunDirectory, system: 
     if reason is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system did not settle within {timeout_s:g} s of its start (recovery_timeout_s),"
-            f" so nothing was tested: {reason}; see the logs in {run.nodes}"
+            f" so nothing was tested: {system.with_election(reason)}; see the logs in {run.nodes}"
         )
 
 

@@ -17,6 +17,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
+from hearsay.checker.failover import NEVER_ELECTED
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
@@ -205,6 +206,11 @@ class LiveSystem:
 
     async def _start_cluster(self) -> None:
         """Start all nodes, wait until they are ready, and learn how long that takes here."""
+
+        async def not_ready_reason(node: NodeId) -> str | None:
+            reason = await self.nodes.not_ready_reason(node)
+            return reason and self.with_election(reason)
+
         nodes = self.nodes
         began = self._clock.now()
         await nodes.add([self._views.own_view(name) for name in self.names])
@@ -214,9 +220,7 @@ class LiveSystem:
             self._network.attach(node)
         await nodes.start(*self.names)
         ready_max_s = 2 * self.guarded.system.start_timeout_s
-        await wait_all(
-            nodes.wait_for(name, nodes.not_ready_reason, ready_max_s) for name in self.names
-        )
+        await wait_all(nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names)
         nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
             (self._clock.now() - began) / 1e9
         )
@@ -306,6 +310,11 @@ class LiveSystem:
             for node in nodes
         )
         return next(filter(None, excuses), "")
+
+    def with_election(self, problem: str) -> str:
+        """Add to the ``problem`` of a start that no node has led, if the polls show that."""
+        evidence = self.polling.no_leader_evidence()
+        return f"{problem}; {NEVER_ELECTED} ({evidence})" if evidence else problem
 
     def overload_reason(self) -> str:
         """Say how Hearsay itself slows the nodes down, which excuses delay but no death; or ""."""

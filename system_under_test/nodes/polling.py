@@ -24,6 +24,7 @@ from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LEADER,
+    SPARE,
     LogEntry,
     LogPoll,
     NodePoll,
@@ -96,6 +97,7 @@ class Poller:
     Attributes:
         on_poll: Gets every answer.
         lag: Knows which nodes are behind.
+        roles_seen: Every role that a status has had.
         next_fault_ns: Returns the time at which the next fault is due, if that is known.  The nodes
             are asked right before it, so that no fault has to wait for them.
     """
@@ -104,6 +106,7 @@ class Poller:
         self.on_poll: Callable[[NodePoll], None] = lambda _: None
         self.next_fault_ns: Callable[[], int] = lambda: FOREVER
         self.lag: Final = LagTracker()
+        self.roles_seen: Final[set[str]] = set()
         self._guarded = guarded
         self._now = now
         self._methods = [name for name in ("status", "log") if overrides(guarded.system, name)]
@@ -165,6 +168,12 @@ class Poller:
             incarnation.status is not None and incarnation.status.role
             for incarnation in self._active()
         )
+
+    def no_leader_evidence(self) -> str:
+        """Say which roles the nodes have had, if none has ever led; else return ""."""
+        if self.roles_seen <= {SPARE} or LEADER in self.roles_seen:
+            return ""
+        return f"status() named no role but {', '.join(sorted(self.roles_seen))}"
 
     async def catch_up(self) -> None:
         """Ask every node thoroughly now, but wait no longer than ``CATCH_UP_TIMEOUT_S``.
@@ -247,6 +256,8 @@ class Poller:
             incarnation.leader_since_ns = (
                 (incarnation.leader_since_ns or now) if status.role == LEADER else None
             )
+            if status.role:
+                self.roles_seen.add(status.role)
             self._suspects.record_status(node, status)
             poll = StatusPoll(
                 node=node,

@@ -5,9 +5,15 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.failover import check_failover, explain_missing_failover, failover_attempts
-from hearsay.histories.cluster.event import Settled
-from tests.checker.test_impact import NODES, at, fault
+from hearsay.checker.failover import (
+    check_failover,
+    check_leader_elected,
+    explain_missing_failover,
+    failover_attempts,
+)
+from hearsay.histories.cluster.event import Note, Settled
+from hearsay.histories.history import History
+from tests.checker.test_impact import NODES, at, fault, journal
 
 
 @pytest.mark.parametrize(
@@ -41,3 +47,12 @@ def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
 )
 def test_an_attempt_leaves_a_majority_or_a_standby(victims: str, size: int, count: int) -> None:
     assert len(list(failover_attempts(fault("kill", *victims.split()), NODES[:size]))) == count
+
+
+def test_no_leader_was_elected_only_if_none_was_named_and_no_change_succeeded() -> None:
+    events, served = journal([Note(time=at(15), text="all follow", topic="leader")])
+    refused = History(served.ops[30:90])
+    assert "no leader was ever elected (all follow)" in str(check_leader_elected(events, refused))
+    assert check_leader_elected(events, served) is None
+    assert check_leader_elected([], refused) is None
+    assert check_leader_elected([*fault("kill", "n0"), *events], refused) is None

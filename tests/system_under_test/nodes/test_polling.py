@@ -243,3 +243,10 @@ async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:
     async with polled(status=status) as cluster:
         await cluster.polling.catch_up()
     assert cluster.guarded.user_error is None
+
+
+@pytest.mark.parametrize("role", ["candidate", "Primary", "spare", None])
+async def test_only_the_roles_of_replicas_show_that_nobody_has_led(role: str | None) -> None:
+    async with polled(status=lambda _: Status(term=1, role=role)) as cluster:
+        await until(lambda: cluster.polls)
+        assert bool(cluster.polling.no_leader_evidence()) == (role == "candidate")
