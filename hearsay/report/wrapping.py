@@ -17,7 +17,7 @@ from typing import Final
 
 from rich.cells import cell_len
 
-_PROGRAM: Final = r"(?:hearsay|uv|sudo) [a-z]|(?:pip|apt|apt-get) install|(?:sysctl|nox) -"
+_PROGRAM: Final = r"(?:hearsay|uv|sudo) [a-z]|(?:pip|apt|apt-get) install|(?:sysctl|nox|git add) -"
 _ARGUMENT: Final = r"""(?:'[^']*'|"[^"]*"|\S)+"""
 _UNBREAKABLE: Final = re.compile(
     rf"""

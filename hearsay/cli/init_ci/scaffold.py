@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import subprocess
 import sys
 from contextlib import suppress
 from importlib import metadata
@@ -49,7 +50,7 @@ def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode
     _write_if_absent(
         campaign, _render("campaign", system=system, deterministic=json.dumps(deterministic))
     )
-    _write_if_absent(folder / "known-failures.toml", _render("known"))
+    _write_if_absent(known := folder / "known-failures.toml", _render("known"))
     campaign_name = json.dumps(campaign.name)
     noxfile = _choose_path(folder / "noxfile.py", f"noxfile_{label}.py", marker=campaign_name)
     _write_if_absent(noxfile, _render("noxfile", campaign=campaign_name))
@@ -61,6 +62,10 @@ def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode
     if not shutil.which("nox") and not find_spec("nox"):
         steps.append("Install nox: pip install nox")
     steps.append(f"Try it for one minute:\n     {_nox_command(noxfile, Path.cwd())} -- --budget 1m")
+    needed = (*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*"))
+    if ignored := [_display_path(path) for path in needed if _is_ignored(path)]:
+        command = shlex.join(("git", "add", "--force", *ignored))
+        steps.append(f"Git ignores files that the job needs, so add them:\n     {command}")
     steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
     lines = (f"{number}. {step}" for number, step in enumerate(steps, start=1))
     print_text("\n".join(("", *install_notes, "Next:", *lines)))
@@ -91,12 +96,15 @@ def _write_workflow(
         root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", marker=nox
     )
     requirements = dict.fromkeys(str(it / "requirements.txt") for it in (Path(), subdir))
+    projects = dict.fromkeys(str(it / "pyproject.toml") for it in (Path(), subdir))
+    found = shlex.join(name for name in projects if (root / name).is_file())
     text = _render(
         "workflow",
         name=json.dumps(workflow.stem),
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
         requirement=shlex.quote(f"hearsay{extra} @ {url}" if url else f"./{wheel}{extra}"),
         requirements=shlex.join(requirements),
+        pyproject=_render("pyproject", files=found).decode() if found else "",
         nox=nox,
         kernel=kernel,
         folder=shlex.quote(str(subdir)),
@@ -110,6 +118,14 @@ def _write_workflow(
         _write_if_absent(root / wheel, pack_wheel(installed))
         return ["The workflow installs Hearsay from that wheel, because it is not on PyPI.", ""]
     return []
+
+
+def _is_ignored(path: Path) -> bool:
+    """Return whether ``git add`` would leave ``path`` out; false without git or a repository."""
+    command = ("git", "-C", path.parent, "check-ignore", "--", path.name)
+    with suppress(OSError):
+        return subprocess.run(command, capture_output=True, check=False).returncode == 0  # noqa: S603  The path is only an argument.
+    return False
 
 
 def _choose_path(default: Path, fallback: str, *, marker: str) -> Path:

@@ -22,6 +22,7 @@ import yaml
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import read_spec
 from hearsay.cli.init_ci import scaffold
+from hearsay.cli.init_ci.dependencies import dependencies_of
 from hearsay.cli.init_ci.scaffold import write_nightly
 from tests.processes import ROOT
 
@@ -182,3 +183,32 @@ def test_nothing_is_written_without_one_system(given: str | None, message: str) 
     with pytest.raises(BadInput, match=f"(?i){message}"):
         write_nightly(given)
     assert contents() == before
+
+
+def test_the_job_installs_what_a_pyproject_needs_from_pypi() -> None:
+    text = """
+    project = {name = "db", dependencies = ["redis>=6", "Our_Driver"]}
+    dependency-groups.dev = ["Hearsay[dask]>=0.2", "db[fast]", {include-group = "drivers"}]
+    dependency-groups.drivers = ["pika"]
+    dependency-groups.docs = ["mkdocs"]
+    tool.uv.sources.our-driver = {path = "driver"}
+    """
+    put("my db/pyproject.toml", text)
+    write_nightly("my db/a.py")
+    assert "my db/pyproject.toml" in argv_of(WORKFLOW, "for file")
+    assert list(dependencies_of(tomllib.loads(text))) == ["redis>=6", "pika"]
+    assert list(dependencies_of({})) == []
+
+
+@pytest.mark.parametrize("pattern", ["*.whl", ".github/", "*.toml"])
+def test_ignored_files_are_named_until_they_are_added(
+    pattern: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    subprocess.run(["git", "init", "-q"], check=True)
+    put(".gitignore", pattern)
+    write_nightly(None)
+    (advice,) = (line for line in capsys.readouterr().out.splitlines() if "git add" in line)
+    subprocess.run(shlex.split(advice), check=True)
+    assert b"!!" not in subprocess.check_output(["git", "status", "--porcelain", "--ignored"])
+    write_nightly(None)
+    assert "git add" not in capsys.readouterr().out
