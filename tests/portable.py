@@ -25,6 +25,7 @@ from tests.archives import build_archives
 from tests.processes import ROOT
 
 CONDA_CREATE: Final = ("micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge")
+TOOLS: Final = ("nox", "setuptools")
 STEP_MAX_S: Final = 600
 POSTGRES: Final = "--system postgres --nodes 2 --set isolation=repeatable-read"
 COMMANDS: Final = (
@@ -41,6 +42,7 @@ COMMANDS: Final = (
 NEW_REPOSITORY: Final = """
 git init -q new && cd new && mkdir 'my store' && cp ../store/system.py 'my store'
 sed 's/self.values.key. = value/pass/' ../store/server.py > 'my store/server.py'
+echo 'project.dependencies = ["psycopg[binary]"]' > pyproject.toml
 "$0" init --ci 'my store/system.py'
 git add . && git -c user.name=stranger -c user.email=stranger@example.org commit -qm night
 git clone -q . ../clone
@@ -81,13 +83,14 @@ def main() -> None:
         for command, code in COMMANDS:
             user.run(hearsay, *shlex.split(command), code=code)
         _try_nightly(user, hearsay, wheels)
+        _try_containerfile(user, hearsay.with_name("python"), folder / "source", wheels)
         _lint_workflows(folder, user.folder / "clone", ROOT)
 
 
 def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, Path]:
     """Install ``wheel`` read-only under the first Python that works.
 
-    Return the path of the program ``hearsay``, and a folder with the wheels that it and nox need.
+    Return the path of the program ``hearsay``, and a folder with the wheels for it and ``TOOLS``.
     """
     for number, python in enumerate(_pythons(folder)):
         venv, wheels = user.folder / f"venv-{number}", folder / f"wheels-{number}"
@@ -96,7 +99,7 @@ def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, P
             user.run(python, "--version")
             user.run(python, "-m", "venv", venv)
             # Not by requirements.lock: its versions may have no wheels for a new Python.
-            _run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, "nox")
+            _run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, *TOOLS)
         except (OSError, subprocess.SubprocessError):
             print(f"cannot use {python}; trying the next Python", flush=True)
             continue
@@ -153,11 +156,36 @@ def _try_nightly(user: UnprivilegedUser, hearsay: Path, wheels: Path) -> None:
         if script := step.get("run"):
             variables |= dict(it.split("=", 1) for it in files["GITHUB_ENV"].read_text().split())
             user.run("bash", "-ec", script, code="-s nightly" in script, cwd="clone", **variables)
+    user.run(runner / "bin" / "python", "-c", "import psycopg")
     assert "known-failures.toml" in files["GITHUB_STEP_SUMMARY"].read_text()
     assert "<failure" in (runner / "nightly/junit.xml").read_text()
     with tarfile.open(runner / "nightly/runs.tar.gz") as artifact:
         assert {"summary.html", "report.html"} <= {Path(it).name for it in artifact.getnames()}
     user.run("bash", "-ec", "! git status --porcelain | grep runs", cwd="clone")
+
+
+def _try_containerfile(user: UnprivilegedUser, python: Path, source: Path, wheels: Path) -> None:
+    """Follow the Containerfile with ``python`` in place of its base image, and make a run."""
+    script = ["mkdir image"]
+    text = (ROOT / "Containerfile").read_text().replace("/opt/hearsay", str(user.folder / "image"))
+    for line in text.splitlines():
+        match line.split(maxsplit=1):
+            case ["COPY", paths]:
+                script.append(f"(cd {source} && cp -R {paths})")
+            case ["ENV", assignment]:
+                script.append(f"export {assignment}")
+            case ["RUN", command]:
+                script.append(command)
+            case [] | ["#" | "FROM" | "WORKDIR", _]:
+                pass
+            case _:
+                sys.exit(f"Containerfile: cannot try this line: {line}")
+    script.append("image/venv/bin/hearsay run --faults none --time 3 --seed 1")
+    _run("chmod", "-R", "a+rX", source)
+    path = f"{python.parent}:{os.defpath}"
+    user.run(
+        "sh", "-exc", "\n".join(script), PATH=path, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels)
+    )
 
 
 def _lint_workflows(folder: Path, *repositories: Path) -> None:
