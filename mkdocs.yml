@@ -53,6 +53,7 @@ nav:
   - How-to guides:
       - your-own-system.md
       - images.md
+      - clients.md
       - elsewhere.md
       - faults.md
       - report.md

@@ -146,7 +146,7 @@ def tests(session: nox.Session) -> None:
 def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples and on other paths."""
     _pip_install(session, "test")
-    _apt_install(session, *TEST_PACKAGES)
+    _apt_install(session, *TEST_PACKAGES, "nodejs")
     # With nothing in the cache, most tests would only interpret their JIT functions.
     session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
@@ -160,7 +160,7 @@ def deep(session: nox.Session) -> None:
 def deterministic(session: nox.Session) -> None:
     """Build the kernel of deterministic runs unless it is there, and test them."""
     _pip_install(session, "test")
-    _apt_install(session, *TEST_PACKAGES, *TOOLS.values())
+    _apt_install(session, *TEST_PACKAGES, "nodejs", *TOOLS.values())
     try:
         build_kernel(None, lambda *_: None)
     except NoSource as error:

@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.maelstrom import MaelstromClient, MaelstromError
     from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
     from hearsay.system_under_test.node import Node
+    from hearsay.system_under_test.program_client import ProgramClient
     from hearsay.system_under_test.programs import find_program
     from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
@@ -136,6 +137,7 @@ __all__ = [
     "Op",
     "Outcome",
     "Poll",
+    "ProgramClient",
     "Put",
     "Read",
     "Reconfigurable",
@@ -193,6 +195,7 @@ _MODULES: Final = {
     "system_under_test.maelstrom_network": "MaelstromNetwork",
     "system_under_test.command": "Command",
     "system_under_test.node": "Node",
+    "system_under_test.program_client": "ProgramClient",
     "system_under_test.programs": "find_program",
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",

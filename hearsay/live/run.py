@@ -154,7 +154,7 @@ async def run_live(
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
                 journal.write(*observer.warnings())
-        live_system.guarded.raise_user_error()
+        _raise_user_error(live_system, is_complete=abort_reason is None)
     except (HarnessInterference, _FailedAtStart) as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)
     except NeedsHosts as error:
@@ -192,6 +192,13 @@ def _journaling_last_assertions(
         journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
         raise _FailedAtStart(str(error)) from error
     live_system.report_failed_assertions()
+
+
+def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:
+    """Raise ``UserCodeFailed`` if the user's code has left the ended run nothing to check."""
+    live_system.guarded.raise_user_error()
+    if is_complete and not live_system.nodes.crashed():  # A crash explains silence, and is a bug.
+        live_system.guarded.require_program_answer()
 
 
 def _store_actual_schedule(spec: RunSpec, run: RunDirectory, driver: Driver) -> None:

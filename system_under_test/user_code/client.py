@@ -33,6 +33,7 @@ from hearsay.histories.call import (
 from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX, HANG_MIN_NS
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.program_client import ProgramClient, ProgramError
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import Job, UserThread
@@ -181,6 +182,9 @@ class GuardedClient(OperationClient):
         outcome = answer if isinstance(answer, UserException) else self._outcome(call, answer)
         if not isinstance(outcome, UserException):
             self._complete(done, outcome, at_ns)
+        elif isinstance(outcome.__cause__, ProgramError):
+            self._complete(done, Indeterminate(str(outcome.__cause__)), at_ns)
+            self._system.report_fatal_user_error(str(outcome.__cause__))
         elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
             self._in_flight = spawn(self._on_refusal(done, Failed(outcome.message)))
         elif isinstance(outcome.__cause__, MalformedAnswer):
@@ -213,6 +217,8 @@ class GuardedClient(OperationClient):
             assert self._client is not None
             shape = describe_shape(self._system.shapes, call)
             explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
+            if isinstance(self._client, ProgramClient):
+                return UserException(self._client.reject_line(str(explained)), None)
             user_error = UserException(explained, defined_at(self._client.call))
             self._system.report_user_error(f"call(): {user_error}")
             return user_error
@@ -225,11 +231,17 @@ class GuardedClient(OperationClient):
         try:
             async with asyncio.timeout(timeout_s):
                 self._client = await self._system.connect(self._node, self._nodes, self._thread)
+                if isinstance(self._client, ProgramClient):
+                    await self._system.start_program(self._client, self._thread)
         except TimeoutError:
+            await self._disconnect()
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
             return Failed(f"{CONNECT_TIMEOUT_PREFIX} {timeout_s:g} s")
         except UserException as error:
+            await self._disconnect()
+            if isinstance(error.__cause__, ProgramError):
+                return error
             if isinstance(error.__cause__, Exception) and not error.is_user_error:
                 has_hung = monotonic_ns() - began_ns >= HANG_MIN_NS
                 what = (

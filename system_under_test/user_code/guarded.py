@@ -26,6 +26,7 @@ from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.program_client import ProgramClient
 from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
 from hearsay.system_under_test.user_code.remote_commands import remote_commands
@@ -78,6 +79,8 @@ class GuardedSystem:
         self.shapes: Answers = {}
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
+        self._first_programs: list[ProgramClient] = []
+        """The client programs that were started before any call succeeded."""
         self._loop: UserLoop | None = None
         self._watchdog: asyncio.Task[None] | None = None
 
@@ -106,6 +109,15 @@ class GuardedSystem:
         """
         if self.user_error is not None and (self._is_error_fatal or not self.has_answered):
             raise UserCodeFailed(self.user_error)
+
+    def require_program_answer(self) -> None:
+        """Raise ``UserCodeFailed`` if client programs ran, but answered no call."""
+        programs = self._first_programs
+        if programs and not self.has_answered and all(program.silence for program in programs):
+            raise UserCodeFailed(
+                f"--system: the client program answered no call: it {programs[0].silence};"
+                f" its stderr is in {programs[0].log}"
+            )
 
     # --- methods of the system -------------------------------------------------
 
@@ -229,6 +241,12 @@ class GuardedSystem:
             problem = f"{client!r} is not a client: it needs the methods call() and close()"
             raise UserException(TypeError(problem), defined_at(method))
         return cast("Client", client)
+
+    async def start_program(self, client: ProgramClient, thread: UserThread) -> None:
+        """Start the program of ``client``; raise ``UserException`` if it does not get ready."""
+        if not self.has_answered:
+            self._first_programs.append(client)
+        await self.run_client(client.start, thread=thread)
 
     async def not_ready_reason(self, node: Node) -> str | None:
         """Return why ``node`` does not serve yet; ``None`` if it does.
@@ -371,7 +389,7 @@ class GuardedSystem:
                 self.on_user_error(self.user_error)
 
     def report_fatal_user_error(self, problem: str) -> None:
-        """Do as ``report_user_error`` for a method of a fault or of the polls.
+        """Do as ``report_user_error`` for a method of a fault or of the polls, or a client program.
 
         The run gets no verdict.
         """

@@ -13,9 +13,10 @@ from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import SECOND, Nanos
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
-from hearsay.histories.call import Call
+from hearsay.histories.call import Call, Txn, functions_of
 from hearsay.histories.op import ProcessId
 from hearsay.runs.workload_file import load_workload, stock_name, validate_workload, workloads_of
+from hearsay.system_under_test.client_lines import describe_ok, encode_call
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
@@ -33,7 +34,7 @@ from hearsay.workloads.options import Setting
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
 SAMPLE_CALLS: Final = 1000
-"""A user's workload is asked for this many calls, to find those that it does not declare."""
+"""A workload is asked for this many calls, to find examples and those that it does not declare."""
 
 _Defaults: TypeAlias = Mapping[str, Mapping[str, Setting]]
 
@@ -103,6 +104,8 @@ def _print_details(chosen: Workload) -> None:
     print_docstring(describe_workload(chosen))
     print_text("\nCalls, and the answer that a client returns for each:\n")
     print_columns(list(_call_rows(chosen)))
+    print_text("\nExamples as lines of a client program ('hearsay docs clients'):\n")
+    print("\n".join(_example_lines(chosen)))
     print_text(f"\nCheckers: {', '.join(checker.name for checker in all_checkers(chosen))}.")
     print_text("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
     print_columns(
@@ -138,6 +141,27 @@ def _call_rows(chosen: Workload) -> Iterator[tuple[str, str]]:
         ):
             shapes.setdefault(kind, ANY)
     return describe_shapes(shapes)
+
+
+def _example_lines(chosen: Workload) -> Iterator[str]:
+    """Yield a call and its outcome for each function that calls or their steps have."""
+    examples: dict[str, Call] = {}
+    for call in (*_sample_calls(chosen), *(_declared_calls(chosen) if is_stock(chosen) else ())):
+        for function in functions_of(call):
+            examples.setdefault(function, call)
+    for call_id, call in enumerate(dict.fromkeys(examples.values()), 1):
+        yield f"> {encode_call(call_id, call).decode().rstrip()}"
+        yield f"< {describe_ok(call_id, call, shapes_of(chosen.answers))}"
+
+
+def _declared_calls(chosen: Workload) -> Iterator[Call]:
+    """Make up one stock call of each kind: a sample lacks those that only follow an answer."""
+
+    def make_up(kind: Any) -> Any:
+        return kind("KEY", *(1 for _ in kind.__match_args__[1:]))
+
+    for kind, shape in chosen.answers.items():
+        yield Txn("KEY", tuple(map(make_up, shape))) if kind is Txn else make_up(kind)
 
 
 def _sample_calls(chosen: Workload) -> list[Call]:

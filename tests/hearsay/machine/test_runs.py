@@ -32,6 +32,7 @@ from hearsay.strategies import schedules
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
+from tests.system_under_test.test_program_client import use_program
 
 pytestmark = [pytest.mark.deterministic, pytest.mark.live]
 
@@ -115,6 +116,14 @@ def test_the_same_options_give_the_same_records(typed: str, project: Path) -> No
     assert runs[0] != runs[1]
     assert records(runs[0]) == records(runs[1])
     assert any(isinstance(it, FaultBegan) for it in read_journal(runs[0].journal).events)
+
+
+def test_a_failure_that_a_client_program_found_is_replayed_exactly(project: Path) -> None:
+    use_program(project, "node", str(ROOT / "examples/clients/store.js"))
+    first = made(project, "run", *FAILING, "--concurrency", "2", code=1)
+    replayed = made(project, "replay", first.path, code=1)
+    assert replayed != first
+    assert records(replayed) == records(first)
 
 
 def test_a_replay_is_identical_whatever_else_has_changed_but_another_seed_is_not(

@@ -1,0 +1,77 @@
+"""Run a program with pipes on stdin and stdout, and leave nothing of it running."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.linux import pidfd_open
+
+_GUARD: Final = 'read line; kill -KILL "-$0"'
+"""Kills a process group when its stdin closes, which it does even if Hearsay gets SIGKILL.
+
+The nodes' launcher would cost a start of Python, and a client is replaced after every time-out.
+"""
+
+
+class PipedProcess:
+    """A running program.  Its process group is killed when it, the event loop or Hearsay ends."""
+
+    def __init__(
+        self, argv: Sequence[str], env: Mapping[str, str], log: Path, line_bytes_max: int
+    ) -> None:
+        """Start the program, and append its stderr to ``log``; raise ``OSError`` on failure."""
+        pipe = subprocess.PIPE
+        with log.open("ab") as stderr, ExitStack() as cleanup:
+            self._program = subprocess.Popen(  # noqa: S603  The command is the user's own.
+                argv, env=env, stdin=pipe, stdout=pipe, stderr=stderr, start_new_session=True
+            )
+            # It is reaped last, so that no other process can get its ID before it is signalled.
+            cleanup.callback(self._program.wait)
+            cleanup.callback(self._program.kill)
+            self._pidfd = pidfd_open(self._program.pid)
+            cleanup.callback(os.close, self._pidfd)
+            guard = ("/bin/sh", "-c", _GUARD, str(self._program.pid))
+            cleanup.enter_context(
+                subprocess.Popen(guard, stdin=pipe, stderr=stderr, start_new_session=True)  # noqa: S603  A fixed command.
+            )
+            cleanup.callback(tree.kill, self._program.pid)  # A descendant may have left the group.
+            self._cleanup = cleanup.pop_all()
+        self.stdout: Final = asyncio.StreamReader(line_bytes_max)
+        self._is_ending = asyncio.Event()
+        self._task = asyncio.create_task(self._serve())
+
+    def write(self, data: bytes) -> None:
+        """Send ``data`` without blocking.  Something must have been read from ``stdout`` before."""
+        self._stdin.write(data)
+
+    async def kill(self) -> int:
+        """Kill what still runs; return the program's exit status, negative for a signal."""
+        self._is_ending.set()
+        await asyncio.shield(self._task)
+        return self._program.returncode
+
+    async def _serve(self) -> None:
+        loop = asyncio.get_running_loop()
+        with ExitStack() as pipes:
+            try:
+                self._stdin, _ = await loop.connect_write_pipe(
+                    asyncio.Protocol, self._program.stdin
+                )
+                pipes.callback(self._stdin.close)
+                stdout, _ = await loop.connect_read_pipe(
+                    lambda: asyncio.StreamReaderProtocol(self.stdout), self._program.stdout
+                )
+                pipes.callback(stdout.close)
+                # The end of stdout would not do: a child of the program may keep that open.
+                loop.add_reader(self._pidfd, self._is_ending.set)
+                await self._is_ending.wait()
+            finally:
+                loop.remove_reader(self._pidfd)
+                await asyncio.shield(loop.run_in_executor(None, self._cleanup.close))
