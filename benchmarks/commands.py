@@ -71,10 +71,10 @@ class Finished:
 
 
 def idle(folder: Path, scale: float) -> Iterator[Metric]:
-    for client, options in (("async", ()), ("plain", ("--set", "plain=yes"))):
-        rate = highest_rate(folder, SECONDS * scale, *IDLE, *options)
+    for client, wanted in (("async", 25_000), ("plain", 25_000), ("program", 3_000)):
+        rate = highest_rate(folder, SECONDS * scale, *IDLE, "--set", f"client={client}")
         what = f"an idle system, {client} client"
-        yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 25,000")
+        yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted=f"at least {wanted:,}")
 
 
 def cluster(folder: Path, scale: float) -> Iterator[Metric]:

@@ -3,9 +3,21 @@
 from __future__ import annotations
 
 import sys
-from typing import Any, Final
+from typing import Any, Final, Literal
 
-from hearsay import Call, CompareAndSet, Defaults, Node, Ok, Outcome, Read, System, Write
+from hearsay import (
+    Call,
+    Client,
+    CompareAndSet,
+    Defaults,
+    Node,
+    Ok,
+    Outcome,
+    ProgramClient,
+    Read,
+    System,
+    Write,
+)
 
 LISTENER: Final = """
 import socket, sys
@@ -13,6 +25,21 @@ server = socket.create_server((sys.argv[1], int(sys.argv[2])))
 while True:
     server.accept()
 """
+
+PROGRAM: Final = """
+import fcntl, json, os, sys
+print('{"type":"ready"}', flush=True)
+for call in map(json.loads, sys.stdin):
+    file = os.open(f"{sys.argv[1]}/{call['key']}", os.O_RDWR | os.O_CREAT)
+    fcntl.flock(file, fcntl.LOCK_EX)
+    found = json.loads(os.read(file, 20) or "null")
+    if call["f"] == "write" or (call["f"] == "cas" and found == call["expected"]):
+        os.pwrite(file, b"%20d" % call.get("value", call.get("replacement")), 0)
+    os.close(file)
+    values = [] if call["f"] == "write" else [found]
+    print(json.dumps({"id": call["id"], "type": "ok", "values": values}), flush=True)
+"""
+"""A client program.  It shares each register with the other clients as a file."""
 
 
 class PlainClient:
@@ -57,10 +84,10 @@ class AsyncClient:
 
 
 class Idle(System):
-    """One node that only listens; ``--set plain=yes`` chooses clients without ``async``."""
+    """One node that only listens; ``--set client=plain`` chooses another kind of client."""
 
     defaults = Defaults(nodes=1)
-    plain: bool = False
+    client: Literal["async", "plain", "program"] = "async"
 
     def __init__(self) -> None:
         self._registers: dict[str, Any] = {}
@@ -68,5 +95,7 @@ class Idle(System):
     def command(self, node: Node) -> list[str]:
         return [sys.executable, "-S", "-c", LISTENER, node.host, str(node.port())]
 
-    def connect(self, node: Node) -> PlainClient | AsyncClient:  # noqa: ARG002  There is no connection.
-        return (PlainClient if self.plain else AsyncClient)(self._registers)
+    def connect(self, node: Node) -> Client:
+        if self.client == "program":
+            return ProgramClient(node, [sys.executable, "-S", "-c", PROGRAM, node.directory])
+        return (PlainClient if self.client == "plain" else AsyncClient)(self._registers)
