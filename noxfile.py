@@ -65,6 +65,8 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
 }
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
+DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
+"""Further packages for the slow tests: of images, and of the client in JavaScript."""
 TYPED = ("hearsay", "benchmarks", "examples")
 
 
@@ -146,7 +148,7 @@ def tests(session: nox.Session) -> None:
 def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples and on other paths."""
     _pip_install(session, "test")
-    _apt_install(session, *TEST_PACKAGES, "nodejs")
+    _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
     # With nothing in the cache, most tests would only interpret their JIT functions.
     session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
@@ -160,7 +162,7 @@ def deep(session: nox.Session) -> None:
 def deterministic(session: nox.Session) -> None:
     """Build the kernel of deterministic runs unless it is there, and test them."""
     _pip_install(session, "test")
-    _apt_install(session, *TEST_PACKAGES, "nodejs", *TOOLS.values())
+    _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *TOOLS.values())
     try:
         build_kernel(None, lambda *_: None)
     except NoSource as error:
@@ -287,6 +289,7 @@ def soak(session: nox.Session) -> None:
     if not set(names) <= SOAK.keys():
         session.error(f"name one of {', '.join(SOAK)}")
     _pip_install(session, "test")
+    _apt_install(session, *DEEP_PACKAGES)
     for name in names:
         profile = {"HYPOTHESIS_PROFILE": "nightly"} if name == "properties" else {}
         for command in SOAK[name]:

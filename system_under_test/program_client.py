@@ -7,10 +7,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import HearsayError
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.journal import LINE_BYTES_MAX
 from hearsay.system_under_test.client_lines import READY_LINE, decode_outcome, encode_call, is_ready
 from hearsay.system_under_test.command import Command
+from hearsay.system_under_test.images.sandbox import host_command
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.child import describe_exit
 from hearsay.system_under_test.processes.piped import PipedProcess
@@ -38,9 +40,14 @@ class ProgramClient:
 
     def __init__(self, node: Node, command: Sequence[object] | Command) -> None:
         """Prepare to run ``command`` as a client of ``node``, in Hearsay's working directory."""
-        self._command = command if isinstance(command, Command) else Command(command, {})
+        self._command = command if isinstance(command, Command) else Command(command)
+        self._node = node
         argv: object = self._command.argv
-        if isinstance(argv, str) or not isinstance(argv, Sequence) or not argv:
+        if (
+            isinstance(argv, str)
+            or not isinstance(argv, Sequence)
+            or not (argv or self._command.image)
+        ):
             raise TypeError(f"ProgramClient got {argv!r}, not a list of strings")
         self.log: Final = node.directory.parent / LOG_FILE
         self.silence: str | None = f"did not print and flush {READY_LINE} in time"
@@ -58,7 +65,7 @@ class ProgramClient:
         """
         try:
             self._process = process = self._spawn()
-        except OSError as error:
+        except (OSError, HearsayError) as error:
             problem = f"cannot start the client program in {Path.cwd()}: {error}"
             raise ProgramError(problem) from error
         if not await self._read_line(process):
@@ -92,8 +99,11 @@ class ProgramClient:
         )
 
     def _spawn(self) -> PipedProcess:
-        argv = [str(argument) for argument in self._command.argv]
-        env = os.environ | {name: str(value) for name, value in self._command.env.items()}
+        # In an image, all clients share this folder, and see no node's.
+        directory = self._node.directory.with_name("clients")
+        command = host_command(self._command, self._node.images, directory)
+        argv = [str(argument) for argument in command.argv]
+        env = os.environ | {name: str(value) for name, value in command.env.items()}
         return PipedProcess(argv, env, self.log, _LINE_BYTES_MAX)
 
     async def _read_line(self, process: PipedProcess) -> bool:

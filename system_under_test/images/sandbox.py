@@ -101,6 +101,7 @@ def make_volumes(
         if not any(map(target.is_relative_to, named))
     }
     with wrap_os_errors(directory):
+        directory.mkdir(exist_ok=True)
         for target, source in sorted([*volumes.items(), (image.resolve(directory), directory)]):
             if not source.exists():
                 if not source.is_relative_to(directory):

@@ -23,6 +23,7 @@ _UDP: Final = "--system tests/system_under_test/over_udp.py --network hosts --fa
 _ETCD_ON_HOSTS: Final = "--system etcd --network hosts --time 35"
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
 _MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"
+_IMAGES: Final = "--system tests/databases/images.py"
 _POWER: Final = "--workload set-full --faults power --time 22"
 _READ_COMMITTED_AS_SNAPSHOTS: Final = (
     "--set isolation=read-committed --consistency-model snapshot-isolation"
@@ -137,6 +138,13 @@ TRIALS: Final = (
     Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults disk:full --time 10"),
+    Trial(f"{_IMAGES}:Example --nodes 3 --faults partition,power,disk,clock,pause"),
+    Trial(f"{_IMAGES}:Example --nodes 3 --network hosts --faults partition,kill --time 15"),
+    Trial(f"{_IMAGES}:Example --nodes 1 --faults power --time 10 --set fsync=no", "Stale read"),
+    Trial(f"{_IMAGES}:EtcdUpgrade --nodes 3 --faults upgrade:forward,partition"),
+    Trial(f"{_IMAGES}:EtcdUpgrade --nodes 3 --faults upgrade:back,partition --time 40"),
+    Trial(f"{_IMAGES}:PostgresImage {_POWER}"),
+    Trial(f"{_IMAGES}:PostgresImage {_POWER} --set synchronous_commit=off", "lost-element"),
     *map(Trial, dict.fromkeys(_CHALLENGES.values())),
     *(Trial(with_bug(_CHALLENGES[name], user_error), found) for name, user_error, found in BUGS),
     Trial(f"{_CHALLENGES['3c']} --faults partition,lossy,pause,clock:skew"),

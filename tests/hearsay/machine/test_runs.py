@@ -24,6 +24,7 @@ from hearsay import RunResult
 from hearsay import run as run_system
 from hearsay.histories.cluster.event import FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
+from hearsay.machine.kernel import find_kernel
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.store import RunDirectory, RunStore
@@ -32,6 +33,7 @@ from hearsay.strategies import schedules
 from hearsay.system_under_test.processes import tree
 from tests.commands import command, hearsay
 from tests.processes import ROOT, TIMEOUT_S, wait_until_dead
+from tests.system_under_test.images import shell_image
 from tests.system_under_test.test_program_client import use_program
 
 pytestmark = [pytest.mark.deterministic, pytest.mark.live]
@@ -124,6 +126,20 @@ def test_a_failure_that_a_client_program_found_is_replayed_exactly(project: Path
     replayed = made(project, "replay", first.path, code=1)
     assert replayed != first
     assert records(replayed) == records(first)
+
+
+def test_nodes_and_clients_in_an_image_are_replayed_exactly(
+    project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (cache := project / "cache/hearsay").mkdir(parents=True)
+    (cache / find_kernel().parent.name).symlink_to(find_kernel().parent)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(cache.parent))
+    system = ("--system", shell_image.__file__, f"--set=archive={shell_image.build_image(project)}")
+    first = made(
+        project, "run", *system, "--deterministic", "--faults=kill", "--time=4", "--seed=1", code=0
+    )
+    assert records(made(project, "replay", first.path, code=0)) == records(first)
+    assert hearsay("replay", "--until", "2s", cwd=project).returncode == 0
 
 
 def test_a_replay_is_identical_whatever_else_has_changed_but_another_seed_is_not(

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hearsay import Command, Defaults, Files, Node, System
+from hearsay import Command, Defaults, Files, Node, ProgramClient, System
 from tests import images
-from tests.witness.system import Client
 
 SERVE = "nc -ll -p $PORT -e /bin/cat"
+CLIENT = r"""
+echo '{"type":"ready"}'
+nc $0 $1 | while read -r call; do
+    echo "$call" | sed -E 's/,.*"value":([0-9]+).*/,"type":"ok","values":[\1]}/'
+done
+"""
 
 
 def build_image(folder: Path, *options: str) -> Path:
@@ -47,8 +52,8 @@ class Shell(System):
     def command(self, node: Node) -> Command:
         return Command([self.script], {"PORT": node.port()}, image="shell")
 
-    def connect(self, node: Node) -> Client:
-        return Client(node)
+    def connect(self, node: Node) -> ProgramClient:
+        return ProgramClient(node, Command([CLIENT, node.host, node.port()], image="shell"))
 
 
 system = Shell()
