@@ -1,4 +1,4 @@
-"""The thirteen kinds of faults and their variants, such as "partition" and "partition:bridge".
+"""The fourteen kinds of faults and their variants, such as "partition" and "partition:bridge".
 
 Each of these names stands for a list of *templates*.  A template is a single fault, such as
 "isolate the leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The template that is aimed at

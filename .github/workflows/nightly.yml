@@ -142,6 +142,7 @@ jobs:
           - etcd_lease etcd_lock
           - galera
           - hashicorp_raft
+          - images
           - maelstrom over_udp
           - mariadb
           - mongodb

@@ -258,7 +258,7 @@ class _Sampler:
         kinds = self._choices.kinds
         if mix.custom_count:  # Changes of membership are operations of the system's own, too.
             return bool(self._custom_kinds) or "membership" in kinds.keys() & mix.kinds
-        if mix.extra:
+        if mix.extra and not mix.kinds:
             return bool(kinds)
         return not mix.kinds or self._choices.listed_as(mix.kinds[0]) in kinds
 

@@ -171,6 +171,7 @@ def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
         "damage": "flip-bit zero-block truncate restore wipe",
         "clock": "bump rate",
         "membership": "remove transfer",
+        "upgrade": "forward",
     }
 
 

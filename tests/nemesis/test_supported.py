@@ -19,7 +19,7 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.kinds import faults_of
+from hearsay.nemesis.kinds import faults_of, with_variants
 from hearsay.nemesis.plan import plan
 from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.supported import Mechanism, catalogue_of
@@ -166,10 +166,13 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, message:
         catalogue_of(system(command=method, **members))
 
 
-def test_the_built_in_cluster_earns_every_stock_fault() -> None:
+def test_the_built_in_cluster_earns_every_stock_fault_but_upgrades() -> None:
     catalogue = catalogue_of(load_system(BUILT_IN))
-    assert catalogue.supported().keys() == {*SIMULATED_FAULTS.kinds, "clock-failover"}
-    assert list(catalogue.excluded_kinds(node_names(5))) == ["only on request"]
+    stock = SIMULATED_FAULTS.kinds.keys() - with_variants("upgrade")
+    assert catalogue.supported().keys() == {*stock, "clock-failover"}
+    excluded = catalogue.excluded_kinds(node_names(5))
+    assert excluded.pop("only on request")
+    assert list(excluded.values()) == [["upgrade", "upgrade:back"]]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 
 

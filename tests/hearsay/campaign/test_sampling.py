@@ -96,6 +96,12 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
         check_task(task)
 
 
+def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> None:
+    tasks = random_tasks(system_in(tmp_path, 'versions = ("1", "2")'), 30)
+    assert kinds(tasks[:1]) == {"upgrade", "partition"}
+    assert sum("upgrade" in kinds([task]) for task in tasks) >= 10
+
+
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 20, workload="register")
     assert kinds(tasks[:8]) >= {"membership", "compact", "defragment", "snapshot"}
