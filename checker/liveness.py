@@ -26,7 +26,7 @@ from hearsay.histories.cluster.fault_effects import may_lose_data
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, normalize_line
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 from hearsay.histories.formatting import format_seconds, join_names, natural_key
-from hearsay.histories.op_classes import TIMED_OUT
+from hearsay.histories.op_classes import PROGRAM_ENDED, PROGRAM_STARTING, TIMED_OUT, has_code
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
@@ -66,6 +66,10 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
             inconclusive.append(
                 Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; {event.excuse}")
             )
+        elif isinstance(event, Stuck) and _only_clients_ended(event, events):
+            advice = 'but the client program ended instead of answering; let it answer "info"'
+            detail = f"{anomaly.explanation}; {advice}, and see nodes/clients.log"
+            inconclusive.append(Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail))
         elif isinstance(event, Stuck) and not (event.had_served and event.timeout_ns):
             inconclusive.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
         else:
@@ -103,6 +107,13 @@ def _failure_events(
     yield from (event for event in unsettled if _lag_start_times(event) or not has_dead_node)
     if not has_dead_node and all(map(_lag_start_times, unsettled)):
         yield from (event for event in events if isinstance(event, Stuck))
+
+
+def _only_clients_ended(stuck: Stuck, events: Sequence[Event]) -> bool:
+    outcomes = [it.outcome for it in events if type(it) is Completed and it.op in stuck.ops]
+    return any(has_code(it, PROGRAM_ENDED) for it in outcomes) and all(
+        has_code(it, PROGRAM_ENDED, PROGRAM_STARTING) for it in outcomes
+    )
 
 
 def _death_anomaly(death: NodeDied) -> Anomaly:

@@ -29,7 +29,13 @@ from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.formatting import format_count, format_seconds, join_names, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.op_classes import OpClass, ops_by_class
+from hearsay.histories.op_classes import (
+    PROGRAM_ENDED,
+    PROGRAM_STARTING,
+    OpClass,
+    has_code,
+    ops_by_class,
+)
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
@@ -95,6 +101,8 @@ def _stalls(
                 hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
                 if ended - began > STALL_MIN_NS and hits_most:
                     excuse = next((it.text for it in overloads if began <= it.time <= ended), "")
+                    if 2 * sum(it.lacks_client for it in chain) > len(chain):
+                        excuse = "for most calls, the client program was starting or had ended"
                     yield Stall(began, ended, tuple(stuck), len(chain), excuse=excuse)
 
 
@@ -149,6 +157,7 @@ class _UnservedCall(NamedTuple):
     began_ns: int
     ended_ns: int
     stalled_until_ns: int
+    lacks_client: bool
 
 
 def _unserved_calls(
@@ -168,9 +177,9 @@ def _unserved_calls(
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = isinstance(op.outcome, Indeterminate) and ended > fault_free_until_ns
-            calls.append(
-                _UnservedCall(op.node, op.invoked, ended, op.invoked if may_be_lost else ended)
-            )
+            until = op.invoked if may_be_lost else ended
+            lacks_client = has_code(op.outcome, PROGRAM_ENDED, PROGRAM_STARTING)
+            calls.append(_UnservedCall(op.node, op.invoked, ended, until, lacks_client))
     return calls
 
 

@@ -38,6 +38,9 @@ TIMED_OUT: Final = "no answer in"
 
 It is a code in the format of the journal: stored runs depend on it.
 """
+PROGRAM_ENDED: Final = "the client program is gone"
+PROGRAM_STARTING: Final = "the client program was still starting"
+"""Such codes, anywhere in a reason: the call does not show that the system failed to serve it."""
 
 _STOCK: Final = frozenset(get_args(StockCall))
 _READS: Final = frozenset({Read, Contains, Poll, ListCommitted})
@@ -78,6 +81,11 @@ def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
         if (op_class := classifier.classify(op.call, op.outcome)) is not None:
             found[op_class].append(op)
     return found
+
+
+def has_code(outcome: Outcome, *codes: str) -> bool:
+    """Return whether the reason of ``outcome`` contains one of ``codes``."""
+    return not isinstance(outcome, Ok) and any(code in outcome.reason for code in codes)
 
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:

@@ -22,7 +22,7 @@ class _Line(Struct, tag_field="type", forbid_unknown_fields=True):
 
 
 class _Ok(_Line, tag="ok"):
-    values: list[Any]
+    values: list[Any] | None  # Go writes null for an empty slice.
 
 
 class _Failed(_Line, tag="fail"):
@@ -53,7 +53,7 @@ def decode_outcome(call_id: int, line: bytes) -> Outcome:
         if answer.id != call_id:
             raise ValueError(f"the call in flight has the id {call_id}")
         if isinstance(answer, _Ok):
-            return Ok(*map(from_json, answer.values))
+            return Ok(*map(from_json, answer.values or ()))
     except (msgspec.DecodeError, TypeError, OverflowError, RecursionError) as error:
         raise ValueError(str(error)) from error
     return Failed(answer.reason) if isinstance(answer, _Failed) else Indeterminate(answer.reason)

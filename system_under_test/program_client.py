@@ -10,6 +10,7 @@ from typing import Final
 from hearsay.base.errors import HearsayError
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.journal import LINE_BYTES_MAX
+from hearsay.histories.op_classes import PROGRAM_ENDED
 from hearsay.system_under_test.client_lines import READY_LINE, decode_outcome, encode_call, is_ready
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.sandbox import host_command
@@ -119,4 +120,4 @@ class ProgramClient:
         end = describe_exit(await process.kill())
         if self.silence is not None:
             self.silence = end
-        return f"the client program {end}; see nodes/{LOG_FILE}"
+        return f"{PROGRAM_ENDED} (it {end}); see nodes/{LOG_FILE}"

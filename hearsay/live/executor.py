@@ -31,11 +31,12 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
-from hearsay.histories.call import Call, Ok, Outcome, Txn
+from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
+from hearsay.histories.op_classes import PROGRAM_STARTING
 from hearsay.live.run_loop import stalled_ns
 from hearsay.live.system import DEGRADED_RECOVERY_TIMEOUT_S, LiveSystem
 from hearsay.nemesis.schedule import Schedule
@@ -249,7 +250,7 @@ class LiveRun:
             match effect:
                 case WriteEvent():
                     if type(event := effect.event) is Completed:
-                        event = replace(event, node=self._clients[event.process].last_node)
+                        event = self._with_client_state(event)
                         events += self._connect_hang_notes(event) + self._overload_notes(event)
                     elif type(event) is Stuck:
                         event = replace(event, excuse=self._system.overload_reason())
@@ -316,6 +317,17 @@ class LiveRun:
             self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)
         self._completions.append((at_ns, process, outcome))
         self._wakeup.set()
+
+    def _with_client_state(self, event: Completed) -> Completed:
+        """Add what only the client knows: which node got the call, and whether any did."""
+        client, outcome = self._clients[event.process], event.outcome
+        if (
+            type(outcome) is Indeterminate
+            and client.connecting
+            and self._system.guarded.has_client_programs
+        ):
+            outcome = Indeterminate(f"{outcome.reason}; {PROGRAM_STARTING}")
+        return replace(event, node=client.last_node, outcome=outcome)
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once, if the calls of all clients in a row have timed out connecting."""

@@ -13,8 +13,8 @@ from typing import Final
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.linux import pidfd_open
 
-_GUARD: Final = 'read line; kill -KILL "-$0"'
-"""Kills a process group when its stdin closes, which it does even if Hearsay gets SIGKILL.
+_GUARD: Final = ("/bin/sh", "-c", "trap '' HUP INT TERM; read line; kill -KILL 0")
+"""Kills its process group when its stdin closes, which it does even if Hearsay gets SIGKILL.
 
 The nodes' launcher would cost a start of Python, and a client is replaced after every time-out.
 """
@@ -29,18 +29,16 @@ class PipedProcess:
         """Start the program, and append its stderr to ``log``; raise ``OSError`` on failure."""
         pipe = subprocess.PIPE
         with log.open("ab") as stderr, ExitStack() as cleanup:
+            guard = subprocess.Popen(_GUARD, stdin=pipe, stderr=stderr, process_group=0)  # noqa: S603  A fixed command.
+            cleanup.enter_context(guard)
             self._program = subprocess.Popen(  # noqa: S603  The command is the user's own.
-                argv, env=env, stdin=pipe, stdout=pipe, stderr=stderr, start_new_session=True
+                argv, env=env, stdin=pipe, stdout=pipe, stderr=stderr, process_group=guard.pid
             )
-            # It is reaped last, so that no other process can get its ID before it is signalled.
+            # Until it is reaped, no other process can get its ID and our signals.
             cleanup.callback(self._program.wait)
             cleanup.callback(self._program.kill)
             self._pidfd = pidfd_open(self._program.pid)
             cleanup.callback(os.close, self._pidfd)
-            guard = ("/bin/sh", "-c", _GUARD, str(self._program.pid))
-            cleanup.enter_context(
-                subprocess.Popen(guard, stdin=pipe, stderr=stderr, start_new_session=True)  # noqa: S603  A fixed command.
-            )
             cleanup.callback(tree.kill, self._program.pid)  # A descendant may have left the group.
             self._cleanup = cleanup.pop_all()
         self.stdout: Final = asyncio.StreamReader(line_bytes_max)

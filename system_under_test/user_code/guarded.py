@@ -110,6 +110,10 @@ class GuardedSystem:
         if self.user_error is not None and (self._is_error_fatal or not self.has_answered):
             raise UserCodeFailed(self.user_error)
 
+    @property
+    def has_client_programs(self) -> bool:
+        return bool(self._first_programs)
+
     def require_program_answer(self) -> None:
         """Raise ``UserCodeFailed`` if client programs ran, but answered no call."""
         programs = self._first_programs

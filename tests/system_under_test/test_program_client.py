@@ -187,3 +187,22 @@ def test_only_a_program_that_answers_gets_a_verdict(
     done = hearsay("run", "--system", "system.py", *options, cwd=tmp_path)
     assert done.returncode == code, done
     assert (tmp_path / "runs/latest/nodes/clients.log").exists()
+
+
+@pytest.mark.deep
+@pytest.mark.live
+@pytest.mark.parametrize(
+    ("later", "code"),
+    [(f"{READY}; read a; exit 1", 3), (f"{READY}; cat > /dev/null", 1)],
+    ids=["programs end", "calls hang"],
+)
+def test_an_outage_is_a_finding_only_if_the_programs_live(
+    later: str, code: int, tmp_path: Path
+) -> None:
+    first = f"sed -u 30q | node {ROOT}/examples/clients/store.js $0"
+    use_program(tmp_path, "sh", "-c", f"if mkdir used; then {first}; else {later}; fi")
+    with (tmp_path / "system.py").open("a") as file:
+        file.write("Store.start_timeout_s = Store.recovery_timeout_s = Store.stall_max_s = 8\n")
+    options = ("--faults", "none", "--time", "12", "--concurrency", "1", "--rate", "20")
+    done = hearsay("run", "--system", "system.py", *options, cwd=tmp_path)
+    assert done.returncode == code, done
