@@ -76,7 +76,9 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "Faults stopped or isolated the leader, but no other node took over.",
         tolerance=Tolerance.IN_ANY_RUN,
     ),
-    Cause.NO_EFFECT: Rule("No fault took effect.", tolerance=Tolerance.IN_ANY_RUN),
+    Cause.NO_EFFECT: Rule(
+        "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
+    ),
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, made no live or no simulated run, or saw no failover."
     ),

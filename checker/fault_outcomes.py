@@ -54,6 +54,13 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     return conclude((), Observations(used=effective, what="faults took effect", left_out=left_out))
 
 
+def check_upgraded(events: Iterable[Event]) -> Inconclusive | None:
+    """Return the verdict on a run that was to test the next version, if no node has run it."""
+    if any(isinstance(it, FaultBegan) and it.kind == "upgrade" for it in events):
+        return None
+    return Inconclusive(Cause.NO_EFFECT, "no node was upgraded; raise --time, or use fewer faults")
+
+
 def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     """Return what became of each fault that came due, in the order of the schedule."""
     planned: tuple[str, ...] = ()

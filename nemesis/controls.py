@@ -66,8 +66,8 @@ class NodeControl(Protocol):
     async def kill(self, *nodes: NodeId) -> None:
         """Kill the nodes at once: one that outlived another could save what that has lost."""
 
-    async def terminate(self, node: NodeId) -> None:
-        """Ask the node to end (SIGTERM), and kill it if it does not."""
+    async def terminate(self, node: NodeId) -> str | None:
+        """Ask the node to end (SIGTERM), and kill it if it does not; describe an unclean end."""
 
     async def start(self, *nodes: NodeId) -> None:
         """Start those of ``nodes`` that are down and not in ``holds``, on their existing data."""

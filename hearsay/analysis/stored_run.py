@@ -20,6 +20,7 @@ from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, re
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.failover import check_failover, check_leader_elected, check_leader_named
+from hearsay.checker.fault_outcomes import check_upgraded
 from hearsay.checker.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
@@ -31,6 +32,9 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
+from hearsay.nemesis.faults.upgrade import Upgrade
+from hearsay.nemesis.kinds import without_variant
+from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
@@ -121,7 +125,7 @@ def analyze(
     )
     checks = journal_checks(journal.events, history, traces)
     verdicts |= {name: check() for name, check in checks.items()}
-    verdicts |= invariants
+    verdicts |= invariants | _upgrade_verdicts(run, record.options, cluster_events)
     limits = limits_of(workload, record.options.workload_options)
     measure = partial(
         metrics_of, workload=workload, limits=limits, counts=read_counts(run.messages)
@@ -209,3 +213,15 @@ def _load_workload(
         other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
         hint = other if record.options.workload_place else ""
         raise BadInput(f"{run.record}: {error}{hint}") from error
+
+
+def _upgrade_verdicts(
+    run: RunDirectory, options: RunOptions, events: Sequence[Event]
+) -> dict[str, Verdict]:
+    """Return the verdict on the faults, if an upgrade was requested and only others happened."""
+    if not options.versions or (verdict := check_upgraded(events)) is None:
+        return {}
+    is_requested = any(isinstance(step.fault, Upgrade) for step in run.read_schedule().steps) or (
+        options.schedule is None and "upgrade" in map(without_variant, options.faults)
+    )
+    return {"faults": verdict} if is_requested else {}

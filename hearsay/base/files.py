@@ -25,7 +25,7 @@ def wrap_os_errors(
     try:
         yield
     except OSError as error:
-        raise error_type(f"{path}: {error.strerror}") from error
+        raise error_type(f"{path}: {error.strerror or error}") from error
 
 
 def digest_of(path: Path) -> str:

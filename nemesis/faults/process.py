@@ -50,8 +50,7 @@ class Terminate(StopFault, frozen=True, tag="kill:terminate"):
         return f"terminate {describe_target(self.target)}"
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
-        await controls.nodes.terminate(node)
-        return Evidence(effect=True)
+        return Evidence(await controls.nodes.terminate(node) or "", effect=True)
 
 
 class Pause(NodeFault, frozen=True, tag="pause"):

@@ -40,9 +40,9 @@ class Upgrade(StopFault, frozen=True, tag="upgrade"):
         order = controls.versions.known_versions()[:: self.direction]
         if (old := controls.versions.node_versions()[node]) == order[-1]:
             raise FaultFailed(f"it already runs {old}")
-        await controls.nodes.terminate(node)
+        ending = await controls.nodes.terminate(node)
         controls.versions.set_version(node, new := order[order.index(old) + 1])
-        return Evidence(f"from {old} to {new}", effect=True)
+        return Evidence("; ".join(filter(None, (f"from {old} to {new}", ending))), effect=True)
 
 
 class Downgrade(Upgrade, frozen=True, tag="upgrade:back"):

@@ -24,6 +24,7 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import read_json, wrap_os_errors
+from hearsay.base.mounts import remove_tree
 from hearsay.base.operating_system import user_cache_dir
 from hearsay.base.progress import Progress, showing_progress
 from hearsay.system_under_test.images.image import Image
@@ -68,7 +69,8 @@ def load_image(source: str) -> Image:
         if source.startswith(_REMOTE):
             raise EnvironmentFailure(f"cannot fetch the image {source}: {error}") from error
         raise BadInput(
-            f"cannot unpack the image {source}: {error}; save it again, uncompressed"
+            f"cannot unpack the image {source}: {error}; an archive must be whole,"
+            " uncompressed, and hold one image"
         ) from error
     return _read(folder, config)
 
@@ -86,6 +88,8 @@ def _references(source: str) -> tuple[tuple[str, ...], int]:
             f"cannot read the image {file}: {error.strerror}; name an archive from 'docker save',"
             " an OCI directory, or docker://NAME:TAG for an image in a registry"
         ) from error
+    if ":" in str(path):
+        raise BadInput(f"cannot read the image {path}: skopeo allows no colon in a path; rename it")
     transports = ("docker-archive", "oci-archive") if file == path else ("oci",)
     return tuple(f"{transport}:{path}" for transport in transports), changed_ns
 
@@ -133,7 +137,9 @@ def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> 
         fcntl.flock(lock, fcntl.LOCK_EX)
         if folder.exists():  # Another process has just made it.
             return
-        with TemporaryDirectory(prefix="partial-", dir=folder.parent) as work:
+        for abandoned in folder.parent.glob(f"{folder.name}-*"):
+            remove_tree(abandoned)
+        with TemporaryDirectory(prefix=f"{folder.name}-", dir=folder.parent) as work:
             layout, made = f"{work}/layout:image", Path(work, "image")
             made.mkdir(0o700)  # Other users must not run its set-user-ID programs.
             copy = (

@@ -12,6 +12,7 @@ So all that it can write outlasts a restart, and is on the disk that faults hit.
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 from collections.abc import Collection, Iterator, Mapping
@@ -77,6 +78,7 @@ def host_command(
     with wrap_os_errors(directory):
         for file in files:
             file.touch()
+    with wrap_os_errors(Path(image.root)):
         options = [*_show_image(image, TOP, mounts)]
     for target in sorted(mounts):
         options += (*mounts[target], target)
@@ -128,11 +130,18 @@ def _find_image(name: str, images: Mapping[str, Image]) -> Image:
 def _copy(original: Path, copy: Path) -> None:
     copy.parent.mkdir(parents=True, exist_ok=True)
     if original.is_dir():
-        shutil.copytree(original, copy, symlinks=True)
+        shutil.copytree(original, copy, symlinks=True, copy_function=_copy_file)
     elif original.is_file():
-        shutil.copy(original, copy)
+        _copy_file(original, copy)
     else:
         copy.mkdir()
+
+
+def _copy_file(original: Path | str, copy: Path | str) -> None:
+    if Path(original).is_fifo():
+        os.mkfifo(copy)
+    elif os.access(original, os.R_OK):  # Otherwise the node could not read it either.
+        shutil.copy2(original, copy)
 
 
 def _show_image(image: Image, folder: Path, targets: Collection[Path]) -> Iterator[object]:

@@ -17,7 +17,6 @@ import contextlib
 import itertools
 import json
 import os
-import re
 import resource
 import select
 import shutil
@@ -79,8 +78,7 @@ def main() -> None:
         try:
             for pipe in options.pipes:  # They must end with the program.
                 os.close(pipe)
-            main_pid = sandbox.main_pid() if sandbox else program_pid
-            _watch(program_pid, main_pid, harness_pidfd, options.listens)
+            _watch(program_pid, harness_pidfd, options.listens)
         finally:
             status = _kill_and_reap(program_pid)
         status = sandbox.program_status(status) if sandbox else status
@@ -104,14 +102,9 @@ class _Sandbox:
         self._reports = os.fdopen(reader)
         self.options = ("--json-status-fd", str(self._writer))
 
-    def main_pid(self) -> int | None:
-        """Wait for the program's process ID; call this once, after the fork."""
-        os.close(self._writer)
-        found = re.search(r'"child-pid": (\d+)', self._reports.readline())
-        return int(found[1]) if found else None
-
     def program_status(self, status: int) -> int:
         """Translate bubblewrap's exit status; raise ``OSError`` if the program never began."""
+        os.close(self._writer)
         if status == 1 and "exit-code" not in self._reports.read():
             raise OSError("the image's program did not start")
         signum = status - _SIGNAL_EXIT_BASE
@@ -143,14 +136,14 @@ def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
         raise
 
 
-def _watch(program_pid: int, main_pid: int | None, harness_pidfd: int, address: str) -> None:
+def _watch(program_pid: int, harness_pidfd: int, address: str) -> None:
     """Wait until the program or the harness ends; report when ``address`` accepts connections."""
     host, _, port = address.rpartition(":")
     poll = select.poll()
     poll.register(pidfd_open(program_pid), select.POLLIN)
     poll.register(harness_pidfd, select.POLLIN)
     with contextlib.suppress(OSError):  # The harness has ended, and its supervisor with it.
-        notify_parent(pid=program_pid, main=main_pid)
+        notify_parent(pid=program_pid)
         for count in itertools.count(1):
             if poll.poll(POLL_INTERVAL_MS):
                 return

@@ -12,6 +12,7 @@ import os
 import pwd
 import re
 import shutil
+import signal
 from collections.abc import (
     Awaitable,
     Callable,
@@ -41,7 +42,12 @@ from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.holds import StartHolds
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
-from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.processes.child import (
+    STOP_TIMEOUT_S,
+    ChildProcess,
+    UnexpectedExit,
+    describe_exit,
+)
 from hearsay.system_under_test.processes.errors import NotReady, ProcessControlError, ProcessFailed
 from hearsay.system_under_test.processes.ports import (
     OUT_OF_RESOURCES,
@@ -206,11 +212,12 @@ class Nodes:
         views = [replace(it, version=self[it.name].version) for it in self._view_of(node)]
         command = await self.guarded.command(node, tuple(views))
         commands = self._members[node.name].commands
-        commands[node.version] = command
-        if len(same := [version for version, it in commands.items() if it == command]) > 1:
+        image = node.images.get(command.image or "")
+        commands[node.version] = latest = replace(command, image=image.digest) if image else command
+        if len(same := [version for version, it in commands.items() if it == latest]) > 1:
             self.guarded.report_user_error(
-                f"command() returned the same for the versions {' and '.join(same)}, so an upgrade"
-                " tests nothing; let it depend on node.version"
+                f"command() starts the same program for the versions {' and '.join(same)}, so an"
+                " upgrade tests nothing; let its words, env or image differ by node.version"
             )
         return command
 
@@ -386,8 +393,8 @@ class Nodes:
         await self._notify_stopped(node)
         await self._wait_for_port_closed(node)
 
-    async def terminate(self, node: NodeId) -> None:
-        """Send SIGTERM to ``node``, and kill it if it does not end.
+    async def terminate(self, node: NodeId) -> str | None:
+        """Send SIGTERM to ``node``, and kill it if it does not end; describe an unclean end.
 
         Raises:
             ProcessControlError: The process survives, or its port stays open.
@@ -396,9 +403,12 @@ class Nodes:
         assert member.process is not None, "the catalogue refuses it for nodes that run elsewhere"
         await _cancel_start(member)
         self._polling.end(node)
-        await member.process.terminate()
+        status = await member.process.terminate()
         member.transition("end")
         await self._wait_for_port_closed(node)
+        if status == -signal.SIGKILL:
+            return f"{node} had not ended {STOP_TIMEOUT_S:g} s after SIGTERM, and was killed"
+        return f"{node} {describe_exit(status)}" if status and status != -signal.SIGTERM else None
 
     async def _notify_stopped(self, node: NodeId) -> None:
         for hook in self.hooks:

@@ -75,8 +75,7 @@ class ChildProcess:
     the process when that thread ends (see ``die_with_parent``).
 
     Before it is ready, it may name a child of its own in the field "pid" of a JSON line. That child
-    then gets all signals in its place, and the process must end when that child does.  If that
-    child is a wrapper, the field "main" names the descendant that must get SIGTERM.
+    then gets all signals in its place, and the process must end when that child does.
     """
 
     def __init__(
@@ -101,7 +100,6 @@ class ChildProcess:
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
-        self._main_pid: int | None = None
         self._exit_watcher: asyncio.Task[None] | None = None
         self._expects_exit = False
         self._kill_reason = ""
@@ -164,7 +162,7 @@ class ChildProcess:
         try:
             self.on_start()
             while "ready" not in (message := await self._next_line(process)):
-                self._pid, self._main_pid = message["pid"], message.get("main")
+                self._pid = message["pid"]
             ready = True
         finally:
             if not ready:
@@ -225,8 +223,7 @@ class ChildProcess:
             return None
         processes = await asyncio.to_thread(tree.list_tree, self._pid)
         self._expects_exit = True
-        main = [process for process in processes if process.pid == self._main_pid]
-        tree.send_signal(main or processes[:1], signal.SIGTERM)
+        tree.send_signal(tree.behind_wrappers(processes), signal.SIGTERM)
         tree.send_signal(processes, signal.SIGCONT)
         try:
             async with asyncio.timeout(STOP_TIMEOUT_S):

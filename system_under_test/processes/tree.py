@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import select
 import signal
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -27,6 +27,7 @@ POLLS_MAX: Final = 2_500
 """The number of polls (5 s in total) before giving up on a process that does not stop or end."""
 _ENDED: Final = frozenset("ZXx")
 _STOPPED: Final = _ENDED | frozenset("Tt")
+_WRAPPERS: Final = frozenset({"bwrap", "sh", "ash", "bash", "dash", "ksh", "zsh"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +51,7 @@ class _Stat:
     """The processor time that it has used, in clock ticks."""
     pending_signals: int
     """A bit for each signal that waits for this very thread."""
+    catches_sigterm: bool
 
     @property
     def can_run(self) -> bool:
@@ -79,6 +81,25 @@ def list_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
             TreeProcess(pid, stat.start_ticks) for pid in found if (stat := stats[pid]) is not None
         )
     return trees
+
+
+def behind_wrappers(members: Sequence[TreeProcess]) -> list[TreeProcess]:
+    """Return the processes of a ``list_tree`` that must get SIGTERM: mostly just its root.
+
+    bubblewrap, or a shell without a trap, would die of the signal and not pass it on.
+    """
+    stats = {it: stat for it in members if (stat := _stat(PROC / str(it.pid))) is not None}
+    pending, found = list(members[:1]), []
+    for member in pending:  # The list grows during the loop.
+        with suppress(OSError, KeyError):  # It has ended.
+            program = (PROC / str(member.pid) / "cmdline").read_bytes().partition(b"\0")[0]
+            is_wrapper = Path(os.fsdecode(program)).name in _WRAPPERS
+            children = [it for it, stat in stats.items() if stat.parent == member.pid]
+            if children and is_wrapper and not stats[member].catches_sigterm:
+                pending += children
+            else:
+                found.append(member)
+    return found
 
 
 def find_writers(root: int, file: Path) -> set[tuple[int, int]]:
@@ -224,6 +245,7 @@ def _stat(path: Path) -> _Stat | None:
         start_ticks=int(fields[19]),
         cpu_ticks=int(fields[11]) + int(fields[12]),
         pending_signals=int(fields[28]),
+        catches_sigterm=bool(int(fields[31]) >> signal.SIGTERM - 1 & 1),
     )
 
 

@@ -108,3 +108,14 @@ def test_the_second_version_must_read_the_log_of_the_first(
     assert done.returncode == code, done.stdout + done.stderr
     for text in (done.stdout, (tmp_path / "runs/latest/report.html").read_text()):
         assert re.search(r"n0 ran version 1 until [\d.]+ s, then 2", text)
+
+
+@pytest.mark.live
+@pytest.mark.deep
+def test_other_faults_do_not_make_up_for_an_upgrade_that_was_left_out(tmp_path: Path) -> None:
+    table = '[[fault]]\nat = "{} s"\nlasts = "1 s"\nkind = "{}"\ntarget = ["n0"]\n'
+    (tmp_path / "faults.toml").write_text(table.format(1, "kill") + table.format(1.1, "upgrade"))
+    options = ("--schedule", "faults.toml", "--time", "4")
+    done = hearsay_here("run", "--system", store(tmp_path, NEW_FORMAT), *options, cwd=tmp_path)
+    assert done.returncode == ExitCode.INCONCLUSIVE
+    assert "no node was upgraded" in done.stdout

@@ -68,7 +68,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
     if name is not None:
         if name not in kinds:
             raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
-        if not kinds[name].works:
+        if is_for_a_run and not kinds[name].works:
             raise BadInput(f"{name}: {kinds[name].why_not}")
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
@@ -140,8 +140,10 @@ def _starred(variant: str) -> str:
 
 def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
     print_text(f"{kind.kind}: {kind.summary}.")
-    print_text("; ".join(filter(None, (_describe_mechanism(kind), kind.why_not))) + ".")
-    print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
+    mechanism = _describe_mechanism(kind) if kind.works else ""
+    print_text("; ".join(filter(None, (mechanism, kind.why_not))) + ".")
+    if kind.works:
+        print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
     for fault in kind.faults:
         print_text(f"  {fault}")
     if variants:

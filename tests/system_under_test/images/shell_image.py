@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 from hearsay import Command, Defaults, Files, Node, ProgramClient, System
@@ -25,6 +26,7 @@ def build_image(folder: Path, *options: str) -> Path:
         (root / name).mkdir(parents=True)
     (root / "var/run").symlink_to("/run")
     (root / "var/data").symlink_to("../data")
+    os.mkfifo(root / "run/store/control")
     (root / "data/seed").write_text("seed\n")
     (root / "etc/passwd").write_text("store:x:70:70::/data:\n")
     return images.build(

@@ -78,9 +78,12 @@ async def test_nodes_do_not_see_each_other(archive: Path) -> None:
         assert set(seen.split()) == {str(system.nodes["n0"].port())}
 
 
-async def test_the_program_itself_gets_sigterm(archive: Path) -> None:
-    async with nodes(archive, f"trap 'touch ended; exit' TERM; {SERVE} & wait") as system:
-        await inject(Terminate(All()), system.controls, random.Random(1))
+@pytest.mark.parametrize("wrapper", ["{}", '/bin/sh -c "{}"; exit $?'])
+async def test_the_program_itself_gets_sigterm(archive: Path, wrapper: str) -> None:
+    script = wrapper.format(f"trap 'touch ended; exit 3' TERM; {SERVE} & wait")
+    async with nodes(archive, script) as system:
+        injected = await inject(Terminate(All()), system.controls, random.Random(1))
+    assert "exit code 3" in injected.detail
     assert archive.with_name("nodes").joinpath("n0/volumes/data/ended").exists()
 
 
