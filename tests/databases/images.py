@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from examples import etcd_image
+from examples.clients import etcd_image
 from hearsay import Command, Files, Node, ProgramClient, find_program
 from hearsay.system_under_test.databases.etcd import Etcd
 from hearsay.system_under_test.databases.postgres import Postgres
