@@ -25,8 +25,14 @@ pytestmark = [pytest.mark.live, pytest.mark.deep]
 def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make a store with one live run that is invalid."""
     path = tmp_path_factory.mktemp("store")
-    # A node that is cut off answers stale reads for seconds, so a replay cannot miss them.
-    caught_live(path, "--bug", "stale-read", "--time", "6", "--faults", "partition", "--seed", "4")
+    # A follower that is cut off answers stale reads for seconds, so a replay cannot miss them.
+    # A leader would not do: after a split vote, the others may write nothing until it is back.
+    faults = tmp_path_factory.mktemp("schedule") / "faults.toml"
+    faults.write_text(
+        '[[fault]]\nat = "1.5 s"\nlasts = "3 s"\nkind = "partition:isolate"\ntarget = "follower"'
+    )
+    options = ("--bug", "stale-read", "--time", "6", "--seed", "4")
+    caught_live(path, *options, "--schedule", str(faults))
     return path
 
 
