@@ -252,9 +252,9 @@ class System(abc.ABC):
 
         Faults of the clients' links hit that address.  If this method raises an error of
         your client library or of the network, nothing was sent, and the call that needed the client
-        has failed.  A call that takes longer than ``--timeout``, connecting included, is
-        indeterminate; but connecting then goes on for up to ``Clients.connect_timeout_s``, and
-        later calls use the client.
+        has failed.  The first clients connect before the run begins.  Later, a call that takes
+        longer than ``--timeout``, connecting included, is indeterminate; but connecting then goes
+        on for up to ``Clients.connect_timeout_s``, and later calls use the client.
 
         With a second parameter it also gets all nodes, at the addresses where clients reach them.
         """

@@ -51,7 +51,7 @@ from hearsay.workloads.shapes import Shape, is_scalar
 TOKEN: Final = Shape(
     "token",
     "the fencing token, if there is one; if the lock is held, answer Failed(...)",
-    is_scalar,
+    lambda it: it is not None and is_scalar(it),
     may_lack=True,
 )
 

@@ -135,7 +135,7 @@ async def run_live(
                 await stack.enter_async_context(live_system)
                 await pause(start_delay_s)
                 await _await_first_settling(options, run, live_system)
-                driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
+                await _prepare_main_phase(driver, live_system)
                 live = LiveRun(
                     driver=driver,
                     system=live_system,
@@ -192,6 +192,11 @@ def _journaling_last_assertions(
         journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
         raise _FailedAtStart(str(error)) from error
     live_system.report_failed_assertions()
+
+
+async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
+    driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
+    await live_system.connect_first_clients(driver.concurrency)
 
 
 def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:

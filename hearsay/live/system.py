@@ -21,6 +21,7 @@ from hearsay.checker.failover import NEVER_ELECTED
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
+from hearsay.histories.op_classes import HANG_MIN_NS
 from hearsay.live.trigger_events import TriggerEventWatcher
 from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
@@ -45,7 +46,7 @@ from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Poller
 from hearsay.system_under_test.processes.errors import HarnessInterference, ProcessFailed
 from hearsay.system_under_test.system import Settling, System, knows_leader, overrides
-from hearsay.system_under_test.user_code.client import Connections, OperationClient, RoutedClient
+from hearsay.system_under_test.user_code.client import Connections, RoutedClient
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import logging_to
 from hearsay.workloads.client_options import Contact
@@ -141,6 +142,7 @@ class LiveSystem:
         self._attach_injectors(faults, rng)
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
+        self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
         self._is_rebootstrap_due: Callable[[], bool] | None = None
         self._was_rebootstrapped = False
@@ -235,6 +237,7 @@ class LiveSystem:
         await self.nodes.cancel_starts()
         pending = itertools.chain.from_iterable(self._pending_connects.values())
         await wait_all(client.close() for connections in pending for client in connections.values())
+        await wait_all(client.close() for client in self._first_clients.values())
         if self.nodes.is_set_up:
             await self._links.heal()
             await self.operator.close()
@@ -255,12 +258,31 @@ class LiveSystem:
 
     # --- clients ---------------------------------------------------------------
 
-    def client(self, process: ProcessId, node_index: int) -> OperationClient:
+    async def connect_first_clients(self, count: int) -> None:
+        """Connect the first ``count`` processes, whose clients ``client`` then hands out.
+
+        Otherwise a client that is slow to start would look like a node that ignores calls.
+
+        Raises:
+            ProcessFailed: A node has died meanwhile.
+        """
+        for process in map(ProcessId, range(count)):
+            self._first_clients[process] = self.client(process, process % len(self.names))
+        attempts = [client.connect() for client in self._first_clients.values()]
+        began_ns = self._clock.now()
+        await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
+        # A standby may never accept its clients, so the others get only about as long again.
+        await asyncio.wait(attempts, timeout=(self._clock.now() - began_ns + HANG_MIN_NS) / 1e9)
+        self.nodes.require_no_early_death()
+
+    def client(self, process: ProcessId, node_index: int) -> RoutedClient:
         """Return a client that reaches the nodes through the network.
 
         By default it sends all calls to node number ``node_index``. With ``clients=roaming`` it
         asks all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
+        if process in self._first_clients:
+            return self._first_clients.pop(process)
         nodes = self._views.of_client(process, self.nodes.all)
         # A smart client is called even while its node is down.
         serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving

@@ -86,7 +86,7 @@ class OperationClient(Protocol):
 
 
 class GuardedClient(OperationClient):
-    """Wraps a user's client for one node, and connects it at the first call.
+    """Wraps a user's client for one node, and connects it at the first call at the latest.
 
     If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.  If
     the call is abandoned meanwhile, connecting goes on, and the next call waits for it.
@@ -122,6 +122,11 @@ class GuardedClient(OperationClient):
         # This runs no code of the user, which could block.
         name = self._attributes.get("asked", self._class_last_node)
         return name if isinstance(name, str) and name in self._node.members else self._node.name
+
+    def connect(self) -> asyncio.Task[Failed | UserException | None]:
+        """Begin to connect, unless that is under way; the next call learns how it ended."""
+        self._connecting = self._connecting or asyncio.create_task(self._connect())
+        return self._connecting
 
     def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call``, which has an outcome whatever the user's client does.
@@ -168,8 +173,7 @@ class GuardedClient(OperationClient):
                 self._system.report_user_error(f"close(): {error}")
 
     async def _connect_and_send(self, call: Call, done: DoneCallback) -> None:
-        self._connecting = self._connecting or asyncio.create_task(self._connect())
-        problem = await asyncio.shield(self._connecting)
+        problem = await asyncio.shield(self.connect())
         self._connecting = None
         if problem is None:
             self.send(call, done)
@@ -284,7 +288,7 @@ class RoutedClient(OperationClient):
                 leaves its connections here, and the next process goes on with them.
         """
         self._pending_connections = pending_connections
-        self._current_node = ""
+        self._current_node = self._first_node = ""
         self._system = system
         self._nodes = nodes
         self._is_serving = is_serving
@@ -300,6 +304,11 @@ class RoutedClient(OperationClient):
     def connecting(self) -> bool:
         return bool(self._current_node) and self._clients[self._current_node].connecting
 
+    def connect(self) -> asyncio.Task[object]:
+        """Begin to connect to the node that gets the first call."""
+        self._first_node = self._choose_node()
+        return self._client_of(self._first_node).connect()
+
     def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call`` to one node.
 
@@ -309,10 +318,9 @@ class RoutedClient(OperationClient):
         """
         if not self._clients and self._pending_connections:
             self._clients = self._pending_connections.pop(0)
-        self._current_node = name = self._choose_node()
-        if (client := self._clients.get(name)) is None:
-            client = GuardedClient(self._system, self._nodes[name], tuple(self._nodes.values()))
-            self._clients[name] = client
+        self._current_node = name = self._first_node or self._choose_node()
+        self._first_node = ""
+        client = self._client_of(name)
         if not self._is_serving(name) and not client.connected:
             done(Failed(f"no connection: {name} is down"), monotonic_ns())
         else:
@@ -330,6 +338,12 @@ class RoutedClient(OperationClient):
         """Close all clients at the same time, unless the last call was still connecting."""
         self.abandon()
         await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+    def _client_of(self, name: str) -> GuardedClient:
+        if name not in self._clients:
+            nodes = tuple(self._nodes.values())
+            self._clients[name] = GuardedClient(self._system, self._nodes[name], nodes)
+        return self._clients[name]
 
 
 def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) -> Outcome:
