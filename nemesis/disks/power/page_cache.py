@@ -29,10 +29,12 @@ from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
 from hearsay.nemesis.disks.power.durable_entries import DurableEntries
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.evidence import Evidence
+from hearsay.system_under_test.node import LOG_FILE
 
 _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
+_NOT_NAMED: Final = "not named by Files(durable=...)"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
 _OUTSIDE_ADVICE: Final = "; let Files(durable=...) name the data, and keep them in node.directory"
 _LISTED_FILES_MAX: Final = 4
@@ -191,6 +193,10 @@ class PageCache:
         for path in sorted(self._data_files & self._outside):
             if path.exists() and not self._is_in_directory(path):
                 skipped[_OUTSIDE].append(path)
+        if not self._data_files:
+            for path in sorted(filter(self._is_written, walk(self._directory))):
+                if path.name != LOG_FILE and not self._is_data_file(path):
+                    skipped[_NOT_NAMED].append(path)
         evidence = self._evidence(losses, undone, skipped)
         self.close()
         return evidence
@@ -209,10 +215,12 @@ class PageCache:
         return not any(map(path.is_relative_to, mount_points_under(self._directory)))
 
     def _holds_data(self, path: Path) -> bool:
+        return self._is_written(path) and self._is_data_file(path)
+
+    def _is_written(self, path: Path) -> bool:
         if (status := try_lstat(path)) is None or not stat.S_ISREG(status.st_mode):
             return False
-        is_written = status.st_size > 0 and status.st_mtime > self._serving_since_s
-        return is_written and self._is_data_file(path)
+        return status.st_size > 0 and status.st_mtime > self._serving_since_s
 
     def _copy_completed_writes(self) -> None:
         for inode in self.watched:

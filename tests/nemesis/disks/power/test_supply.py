@@ -246,6 +246,12 @@ def test_a_loss_that_misses_a_file_outside_names_the_remedy(machine: Machine) ->
     assert "Files(durable=" in str(machine.cut())
 
 
+def test_a_loss_that_reaches_nothing_names_the_files_that_the_globs_miss(tmp_path: Path) -> None:
+    with machine_in(tmp_path, durable=("data/**",)) as machine:
+        machine.run("new('wal', b'x')")
+        assert "kept wal (not named by Files(durable=...))" in str(machine.cut())
+
+
 def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
     with machine_in(tmp_path, durable=("d/**", "meta")) as machine:
         machine.run("mkdir('../v'); symlink('../v', 'd'); new('meta', b'x'); new('../log', b'x')")
