@@ -19,7 +19,8 @@ class Command:
         entrypoint: False to leave out the image's entry point.
         volumes: Maps paths in the image to the files or folders that take their place, such as
             ``{"/var/lib/store": node.directory / "data"}``.  One in the node's directory that does
-            not exist begins as a copy of what the image has there.
+            not exist begins as a copy of what the image has there.  One outside the run is
+            read-only.
     """
 
     argv: Sequence[object] = ()
@@ -36,6 +37,6 @@ class Command:
             for path, source in volumes.items()
         ):
             example = '{"/data": node.directory / "data"}'
-            raise ValueError(f"volumes is {volumes!r}, not a dict such as {example}")
+            raise ValueError(f"volumes is {volumes!r}, but must map absolute paths: {example}")
         if volumes and self.image is None:
             raise ValueError("a Command with volumes needs an image")

@@ -162,8 +162,8 @@ def _check_attributes(system: System) -> None:
         raise ValueError(
             f'{name}.messages is {messages!r}, not "lines", "grpc" or a MaelstromNetwork'
         )
-    require_positive(f"{name}.start_timeout_s", system.start_timeout_s)
-    require_positive(f"{name}.recovery_timeout_s", system.recovery_timeout_s)
+    for limit in ("start_timeout_s", "stop_timeout_s", "recovery_timeout_s"):
+        require_positive(f"{name}.{limit}", getattr(system, limit))
     for flag in ("automatic_failover", "allows_downgrade"):
         if (value := getattr(system, flag)) not in (True, False):
             raise ValueError(f"{name}.{flag} is {value!r}, not a bool")

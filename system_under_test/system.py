@@ -150,6 +150,7 @@ class System(abc.ABC):
         allows_downgrade: True if a node may go back to the previous version, with its data.
         start_timeout_s: The seconds that a node may take to listen, and half of those that it may
             then take to get ready for the run.
+        stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
             the nodes is healthy and connected.  A longer stall is a violation; by default it is
             only reported.
@@ -172,6 +173,7 @@ class System(abc.ABC):
     versions: Sequence[str] = ()
     allows_downgrade: bool = False
     start_timeout_s: float = 30.0
+    stop_timeout_s: float = 5.0
     stall_max_s: float | None = None
     recovery_timeout_s: float = 60.0
     files: Files = Files()

@@ -50,7 +50,8 @@ STEP_TIMEOUT_S: Final = 40.0
 """The time limit for one step of the nemesis, such as injecting or undoing a fault.
 
 A step that hangs must not delay the healing of other faults. But a step may have to start a node,
-so the limit is longer than a usual start; a slower one goes on by itself.
+so the limit is longer than a usual start; a slower one goes on by itself.  The system's
+``stop_timeout_s`` is added.
 """
 
 NO_QUORUM_TIMEOUT_S: Final = 0.5
@@ -98,7 +99,7 @@ class LiveRun:
             rng=streams.get("injection"),
             now=clock.now,
             apply_effects=self._apply_and_wake,
-            timeout=lambda: asyncio.timeout(STEP_TIMEOUT_S),
+            timeout=lambda: asyncio.timeout(STEP_TIMEOUT_S + system.guarded.system.stop_timeout_s),
         )
         self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
         self._wakeup = asyncio.Event()

@@ -226,7 +226,7 @@ class LiveSystem:
         nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
             (self._clock.now() - began) / 1e9
         )
-        nodes.is_set_up = True
+        nodes.finish_set_up()
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
@@ -325,10 +325,13 @@ class LiveSystem:
 
         Injected errors count as such a cause only if ``disk_errors``.
         """
+        # A first start that fails says so itself, and is no verdict.
+        may_blame_image = self.nodes.is_set_up and not self._has_read_only_faults
         excuses = (
             self._supervisors.possible_cause(node)
             or (self.disks.possible_cause(node) if disk_errors else "")
-            or ("" if self._has_read_only_faults else self.nodes.possible_cause(node))
+            or self.nodes.describe_unclean_upgrade(node)
+            or (self.nodes.describe_write_to_image(node) if may_blame_image else "")
             for node in nodes
         )
         return next(filter(None, excuses), "")

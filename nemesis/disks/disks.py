@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import random
 import re
-import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -38,8 +37,9 @@ from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
-from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.processes.child import CPU_FAULTS, ChildProcess, UnexpectedExit
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE
 from hearsay.system_under_test.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.system import overrides
 
@@ -53,8 +53,6 @@ It may open its port first, and notice the damage and exit only afterwards.
 RESTORE_AGE_S: Final = 1.0
 """The age, in seconds, of the copies that ``damage:restore`` puts back."""
 _LINE_MAX_CHARS: Final = 200
-_CPU_FAULTS: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
-"""The processor stops a program with these. Unlike an exit or an abort, they are no decision."""
 _LOGGED_CPU_FAULT: Final = re.compile(
     r"\bSIG(SEGV|BUS|ILL|FPE)\b(?! handler)|nil pointer dereference"
     r"|Segmentation fault|Bus error|Illegal instruction|Floating.point exception"
@@ -434,8 +432,7 @@ class Disks(NodeHooks):
 
 def _is_cpu_fault(end: UnexpectedExit | ProcessFailed) -> bool:
     """Return whether a process ended by a segmentation fault or the like, which nothing excuses."""
-    # A shell exits with 128 plus the signal that has killed its child.
-    is_signalled = any(end.exit_status in (it.name, 128 + it) for it in _CPU_FAULTS)
+    is_signalled = any(end.exit_status in (it.name, SIGNAL_EXIT_BASE + it) for it in CPU_FAULTS)
     return is_signalled or any(map(_LOGGED_CPU_FAULT.search, end.last_log_lines))
 
 

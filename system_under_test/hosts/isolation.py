@@ -48,8 +48,6 @@ _NAMESPACES: Final = (
 _PR_SET_DUMPABLE: Final = 4
 _EVENT, _RESULT, _ERROR = range(3)
 _IS_WORKER: Final = threading.Event()
-_SIGNAL_EXIT_BASE: Final = 128
-"""As in shells, an exit code that is this much more than a signal's number stands for it."""
 
 
 class ThreadsInChild(EnvironmentFailure):
@@ -96,7 +94,7 @@ def _fork_and_wait(work: Callable[[Notify], T], on_event: Notify) -> T:
         if kind == _ERROR:
             raise content
         return cast("T", content)
-    status = _SIGNAL_EXIT_BASE - code if code > _SIGNAL_EXIT_BASE else code
+    status = linux.SIGNAL_EXIT_BASE - code if code > linux.SIGNAL_EXIT_BASE else code
     if -status in forwarded:  # It was meant for this process, and would have ended it.
         signal.raise_signal(-status)
     raise EnvironmentFailure(f"the process that makes the run {describe_exit(status)}")
@@ -203,7 +201,7 @@ def _reap_until(child: int) -> int:
     while (ended := os.wait())[0] != child:
         pass
     code = os.waitstatus_to_exitcode(ended[1])
-    return code if code >= 0 else _SIGNAL_EXIT_BASE - code
+    return code if code >= 0 else linux.SIGNAL_EXIT_BASE - code
 
 
 def _worker_main(work: Callable[[Notify], object], caller: Connection) -> int:

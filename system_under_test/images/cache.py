@@ -11,6 +11,7 @@ import os
 import platform
 import re
 import shutil
+import stat
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress
@@ -36,6 +37,7 @@ TOOLS: Final = {"skopeo": "skopeo", "umoci": "umoci", "bwrap": "bubblewrap"}
 _REMOTE: Final = ("docker://", "docker-daemon:", "containers-storage:")
 _LOCAL: Final = ("docker-archive:", "oci-archive:", "oci:", "dir:")
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
+_DECOMPRESSORS: Final = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"\x28\xb5\x2f\xfd": "unzstd"}
 _NOBODY: Final = 65534
 _LAYER_BEGINS: Final = re.compile(r"Copying blob|unpack layer:")
 
@@ -69,8 +71,7 @@ def load_image(source: str) -> Image:
         if source.startswith(_REMOTE):
             raise EnvironmentFailure(f"cannot fetch the image {source}: {error}") from error
         raise BadInput(
-            f"cannot unpack the image {source}: {error}; an archive must be whole,"
-            " uncompressed, and hold one image"
+            f"cannot unpack the image {source}: {error}; see 'hearsay docs images'"
         ) from error
     return _read(folder, config)
 
@@ -79,15 +80,19 @@ def _references(source: str) -> tuple[tuple[str, ...], int]:
     """Return what skopeo may call ``source``, and when its file was last changed."""
     if source.startswith((*_REMOTE, *_LOCAL)):
         return (source,), 0
-    path = Path(source).absolute()
+    path = Path(source).expanduser().absolute()
     file = path / "index.json" if os.path.isdir(path) else path  # noqa: PTH112  It never raises.
     try:
-        changed_ns = file.stat().st_ctime_ns
+        with file.open("rb") as opened:
+            changed_ns, head = os.fstat(opened.fileno()).st_ctime_ns, opened.read(8)
     except OSError as error:
         raise BadInput(
             f"cannot read the image {file}: {error.strerror}; name an archive from 'docker save',"
             " an OCI directory, or docker://NAME:TAG for an image in a registry"
         ) from error
+    for magic, tool in _DECOMPRESSORS.items():
+        if head.startswith(magic):
+            raise BadInput(f"the image {path} is compressed; {tool} it, and name the result")
     if ":" in str(path):
         raise BadInput(f"cannot read the image {path}: skopeo allows no colon in a path; rename it")
     transports = ("docker-archive", "oci-archive") if file == path else ("oci",)
@@ -154,14 +159,23 @@ def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> 
             image, root = ("--rootless", "--image", layout), made / "root"
             _run("umoci", "--log=info", "raw", "unpack", *image, root, on_line=on_line)
             _run("umoci", "raw", "runtime-config", *image, "--rootfs", root, made / "runtime.json")
+            _make_folders_writable(root)
             _add_mount_points(_read(made, config))
             made.rename(folder)
+
+
+def _make_folders_writable(folder: Path) -> None:
+    """Let the user delete the image, and the volumes that are copied from it."""
+    folder.chmod(folder.stat().st_mode | stat.S_IRWXU)
+    for entry in os.scandir(folder):
+        if entry.is_dir(follow_symlinks=False):
+            _make_folders_writable(Path(entry.path))
 
 
 def _add_mount_points(image: Image) -> None:
     """Add what a container engine would; each start then needs far fewer mounts."""
     for path in ("/etc", image.working_directory, *image.volumes):
-        with suppress(OSError):  # Its parent is read-only.
+        with suppress(OSError):  # It exists.
             image.on_host(image.resolve(path)).mkdir(parents=True)
     with suppress(OSError):
         image.on_host(image.resolve("/etc/hosts")).touch(exist_ok=False)

@@ -41,6 +41,11 @@ class Image(Struct, frozen=True, kw_only=True):
                 resolved, links = resolved.parent, links + 1
         return resolved
 
+    def is_empty(self, path: str) -> bool:
+        """Return whether ``path`` is a folder of the image that has nothing in it."""
+        folder = self.on_host(self.resolve(path))
+        return folder.is_dir() and not any(folder.iterdir())
+
     def on_host(self, path: Path) -> Path:
         """Return where the image's absolute, resolved ``path`` is on this machine."""
         return Path(self.root, *path.parts[1:])

@@ -5,7 +5,9 @@ user namespace keeps it from looking at other nodes' files through /proc.  It se
 
     /                           the image, read-only
     DIRECTORY                   the node's directory, under the same name
-    /tmp, /run, each VOLUME     DIRECTORY/volumes/tmp, and so on
+    /tmp, /run, each VOLUME,    DIRECTORY/volumes/tmp, and so on
+      an empty WORKDIR
+    the user's own volumes      read-only, unless they are in DIRECTORY or beside it
 
 So all that it can write outlasts a restart, and is on the disk that faults hit.
 """
@@ -73,7 +75,10 @@ def host_command(
     mounts: dict[Path, tuple[object, ...]] = {image.resolve(k): v for k, v in _FROM_HOST.items()}
     binds = make_volumes(command, images, directory)
     binds |= {parent / path.name: path for path in (directory, *files)}
-    mounts |= {target: ("--bind", source) for target, source in binds.items()}
+    for target, source in binds.items():
+        # Writes elsewhere would escape disk faults, and outlast the run.
+        is_writable = source.resolve().is_relative_to(directory.parent)
+        mounts[target] = ("--bind" if is_writable else "--ro-bind", source)
     mounts[parent] = ("--tmpfs",)
     with wrap_os_errors(directory):
         for file in files:
@@ -97,9 +102,11 @@ def make_volumes(
         return {}
     image = _find_image(command.image, images)
     named = {image.resolve(path): directory / source for path, source in command.volumes.items()}
+    # Many images keep their data in the working directory, and declare no volume for that.
+    working = [image.working_directory] if image.is_empty(image.working_directory) else []
     volumes = named | {
         target: directory.joinpath("volumes", *target.parts[1:])
-        for target in map(image.resolve, (*_SCRATCH, *image.volumes))
+        for target in map(image.resolve, (*_SCRATCH, *image.volumes, *working))
         if not any(map(target.is_relative_to, named))
     }
     with wrap_os_errors(directory):

@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.linux import call_libc, pidfd_open
+from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE, call_libc, pidfd_open
 from hearsay.system_under_test.processes.parent import (
     LOG_PREFIX,
     become_subreaper,
@@ -45,7 +45,6 @@ POLLS_PER_UDP_POLL: Final = 10
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IPC_RMID: Final = 0
-_SIGNAL_EXIT_BASE: Final = 128
 
 FAILURE_PREFIX: Final = f"{LOG_PREFIX} the launcher failed:"
 """The beginning of the line in a node's log that says that the node is not to blame for its end."""
@@ -107,7 +106,7 @@ class _Sandbox:
         os.close(self._writer)
         if status == 1 and "exit-code" not in self._reports.read():
             raise OSError("the image's program did not start")
-        signum = status - _SIGNAL_EXIT_BASE
+        signum = status - SIGNAL_EXIT_BASE
         return -signum if 0 < signum <= signal.SIGTERM else status
 
 

@@ -6,9 +6,7 @@
 from __future__ import annotations
 
 import asyncio
-import errno
 import json
-import os
 import pwd
 import re
 import shutil
@@ -33,6 +31,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import wait_all, wait_first
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.histories.cluster.log_lines import normalize_line
 from hearsay.histories.formats.traces import RESTART_MARKER
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
@@ -43,10 +42,8 @@ from hearsay.system_under_test.nodes.holds import StartHolds
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
 from hearsay.system_under_test.processes.child import (
-    STOP_TIMEOUT_S,
     ChildProcess,
     UnexpectedExit,
-    describe_exit,
 )
 from hearsay.system_under_test.processes.errors import NotReady, ProcessControlError, ProcessFailed
 from hearsay.system_under_test.processes.ports import (
@@ -56,6 +53,8 @@ from hearsay.system_under_test.processes.ports import (
 from hearsay.system_under_test.processes.users import fs_credentials
 from hearsay.system_under_test.system import overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
+
+_EROFS: Final = re.compile(r"read-?only ?file ?system|\berofs\b", re.IGNORECASE)
 
 TRACE_ENV_VAR: Final = "HEARSAY_TRACE"
 """The variable of a node's environment that holds ``Node.trace``."""
@@ -117,6 +116,10 @@ class _Member:
     is_in_image: bool = False
     commands: dict[str, Command] = field(default_factory=dict)
     """The latest command for each version that it has run."""
+    cut_short_version: str | None = None
+    """The version that was killed while it shut down, until the node has started again."""
+    harmless_errors: frozenset[str] = frozenset()
+    """The ``_read_only_errors`` that its first start has survived, such as a failed chmod."""
 
     @property
     def running(self) -> bool:
@@ -220,6 +223,13 @@ class Nodes:
                 " upgrade tests nothing; let its words, env or image differ by node.version"
             )
         return command
+
+    def finish_set_up(self) -> None:
+        """Note that the first start is over, and has succeeded."""
+        self.is_set_up = True
+        for member in (it for it in self._members.values() if it.is_in_image):
+            log = (member.node.directory / LOG_FILE).read_text(errors="replace")
+            member.harmless_errors = _read_only_errors(log.splitlines())
 
     async def cancel_starts(self) -> None:
         """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
@@ -396,6 +406,8 @@ class Nodes:
     async def terminate(self, node: NodeId) -> str | None:
         """Send SIGTERM to ``node``, and kill it if it does not end; describe an unclean end.
 
+        A crash on the way out is a death like any other.
+
         Raises:
             ProcessControlError: The process survives, or its port stays open.
         """
@@ -403,12 +415,16 @@ class Nodes:
         assert member.process is not None, "the catalogue refuses it for nodes that run elsewhere"
         await _cancel_start(member)
         self._polling.end(node)
-        status = await member.process.terminate()
+        timeout_s = self.guarded.system.stop_timeout_s
+        status = await member.process.terminate(timeout_s) or 0
         member.transition("end")
         await self._wait_for_port_closed(node)
         if status == -signal.SIGKILL:
-            return f"{node} had not ended {STOP_TIMEOUT_S:g} s after SIGTERM, and was killed"
-        return f"{node} {describe_exit(status)}" if status and status != -signal.SIGTERM else None
+            member.cut_short_version = member.node.version
+            return f"{node} had not ended {timeout_s:g} s after SIGTERM, and was killed"
+        if (end := UnexpectedExit(node, status, member.process.last_log_lines())).is_crash:
+            self._on_exit(end)
+        return f"{node} {end.cause}" if status not in (0, -signal.SIGTERM) else None
 
     async def _notify_stopped(self, node: NodeId) -> None:
         for hook in self.hooks:
@@ -618,6 +634,7 @@ class Nodes:
                 if isinstance(error, ProcessFailed):
                     _require_launched(name, error.last_log_lines)
                 raise
+        member.cut_short_version = None
 
     def admit_clients(self, node: NodeId) -> None:
         self._members[node].transition("serve")
@@ -655,11 +672,21 @@ class Nodes:
             self._members[node].has_died = True
             self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
 
-    def possible_cause(self, node: NodeId) -> str:
+    def describe_unclean_upgrade(self, node: NodeId) -> str:
+        """Say if a new version got data that the old one had no time to leave in order; or ""."""
+        member = self._members[node]
+        if member.cut_short_version in (None, member.node.version):
+            return ""
+        return (
+            f"Hearsay had killed version {member.cut_short_version} of {node} while it shut down;"
+            " if it needs longer, raise stop_timeout_s"
+        )
+
+    def describe_write_to_image(self, node: NodeId) -> str:
         """Say if ``node`` has just failed to write into its image, which Docker allows; or ""."""
         member = self._members[node]
         lines = member.process.last_log_lines() if member.process and member.is_in_image else ()
-        if os.strerror(errno.EROFS).lower() not in "".join(lines).lower():
+        if _read_only_errors(lines) <= member.harmless_errors:
             return ""
         return (
             f"{node} tried to write into its image, which is read-only; name that folder in"
@@ -680,6 +707,8 @@ class Nodes:
         """Return the error for a node that did not start; ``lines`` is its latest output."""
         if any("already in use" in line for line in lines):
             problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
+        if advice := self.describe_write_to_image(NodeId(node)):
+            problem += f" ({advice})"
         return ProcessFailed(problem + self._log_hint(node), lines)
 
     def _log_hint(self, node: str) -> str:
@@ -729,6 +758,10 @@ def record_restart(node: Node) -> None:
         if node.trace.exists() and node.trace.stat().st_size:
             with node.trace.open("ab") as file:
                 file.write(RESTART_MARKER)
+
+
+def _read_only_errors(lines: Sequence[str]) -> frozenset[str]:
+    return frozenset(map(normalize_line, filter(_EROFS.search, lines)))
 
 
 def _require_launched(node: str, lines: Sequence[str]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Sequence
@@ -18,11 +19,15 @@ from hearsay.base.tasks import spawn, wait_first
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
+from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE
 from hearsay.system_under_test.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.processes.ports import listening_ports
 
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
+CPU_FAULTS: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
+"""The processor stops a program with these. Unlike an exit or an abort, they are no decision."""
+_PANIC: Final = re.compile(r"^(panic|fatal error): |^thread '.*panicked at ")  # Go and Rust.
 _LOG_LINES: Final = 10
 _TRACE_LINES_MAX: Final = 5_000
 
@@ -48,6 +53,13 @@ class UnexpectedExit:
     def exit_status(self) -> int | str | None:
         """Return the exit code or the signal's name; ``None`` if ``reject`` ended it."""
         return None if self.kill_reason else _code_or_signal(self.status)
+
+    @property
+    def is_crash(self) -> bool:
+        """Return whether not even SIGTERM would explain this end; many exit codes follow that."""
+        signum = -self.status if self.status < 0 else self.status - SIGNAL_EXIT_BASE
+        has_panicked = self.status > 0 and any(map(_PANIC.search, self.last_log_lines))
+        return signum in (signal.SIGABRT, *CPU_FAULTS) or has_panicked
 
     def __str__(self) -> str:
         return "\n  ".join((f"{self.name} {self.cause}", *self.last_log_lines))
@@ -213,7 +225,7 @@ class ChildProcess:
             await asyncio.to_thread(tree.kill, self._pid)
         await self._wait()
 
-    async def terminate(self) -> int | None:
+    async def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int | None:
         """Ask the process to end (SIGTERM), and kill it if it does not; return its exit status.
 
         Return ``None`` if it was not running. The process may be paused. Children that it leaves
@@ -226,7 +238,7 @@ class ChildProcess:
         tree.send_signal(tree.behind_wrappers(processes), signal.SIGTERM)
         tree.send_signal(processes, signal.SIGCONT)
         try:
-            async with asyncio.timeout(STOP_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 await self._wait()
         except TimeoutError:
             await self.kill()

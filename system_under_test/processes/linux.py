@@ -22,6 +22,9 @@ _LIBC: Final = ctypes.CDLL(None, use_errno=True)
 TRUE_TIME_MAGIC: Final = 0x48534159
 """As a third argument, which Linux ignores, it lets ``clock_gettime`` past the supervisor."""
 
+SIGNAL_EXIT_BASE: Final = 128
+"""A shell, or bubblewrap, exits with this plus the signal that has killed its child."""
+
 # The kinds of namespaces, for ``unshare``.
 CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWIPC = 0x20000, 0x4000000, 0x8000000
 CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET = 0x10000000, 0x20000000, 0x40000000

@@ -24,20 +24,32 @@ from tests.fake_system import FakeSystem
 from tests.processes import ROOT
 
 STORE = """\
-import runpy, sys
+import hearsay, runpy, sys
 tutorial = runpy.run_path({folder!r} + "/system.py")
 SERVER = tutorial["SERVER"].read_text().replace('open("a")', 'open("a", buffering=1)')
 
 class Store(tutorial["Store"]):
     versions = ("1", "2")
+    {more}
     def command(self, node):
         source = SERVER if node.version == "1" else SERVER{changes}
+        source = {prelude!r} + source
         return [sys.executable, "-c", source, *super().command(node)[2:]]
 
 system = Store()
 """
 NEW_FORMAT = '.replace("[key, value]", "[value, key]").replace("key, value = j", "value, key = j")'
 COMPATIBLE = '.replace("[key, value]", "[key, value, 2]").replace("value = j", "value, *_ = j")'
+SHUTDOWN = """\
+import os, signal, sys, threading
+def end(*_):
+    {}
+    os.remove("dirty")
+    os._exit(0)
+signal.signal(signal.SIGTERM, end)
+open("dirty", "x")
+"""
+"""It refuses to start after an unclean end."""
 
 
 class Versions(dict[NodeId, str]):
@@ -77,9 +89,9 @@ async def test_upgrades_do_not_overlap_even_if_a_majority_would_remain() -> None
         await inject(Upgrade(Follower()), controls, rng, [active])
 
 
-def store(folder: Path, changes: str) -> Path:
-    file = folder / "versioned.py"
-    file.write_text(STORE.format(folder=str(ROOT / "docs/store"), changes=changes))
+def store(folder: Path, changes: str, prelude: str = "", more: str = "") -> Path:
+    file, tutorial = folder / "versioned.py", str(ROOT / "docs/store")
+    file.write_text(STORE.format(folder=tutorial, changes=changes, prelude=prelude, more=more))
     return file
 
 
@@ -119,3 +131,26 @@ def test_other_faults_do_not_make_up_for_an_upgrade_that_was_left_out(tmp_path: 
     done = hearsay_here("run", "--system", store(tmp_path, NEW_FORMAT), *options, cwd=tmp_path)
     assert done.returncode == ExitCode.INCONCLUSIVE
     assert "no node was upgraded" in done.stdout
+
+
+@pytest.mark.live
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("last_words", "more", "code"),
+    [
+        ("os.remove('dirty'); os._exit(143)", "", ExitCode.VALID),
+        ("os.remove('dirty'); os.abort()", "", ExitCode.INVALID),
+        ("os.remove('dirty'); os.write(2, b'panic: no\\n'); os._exit(2)", "", ExitCode.INVALID),
+        ("threading.Event().wait(6)", "stop_timeout_s = 30", ExitCode.VALID),
+        ("threading.Event().wait()", "stop_timeout_s = 0.5", ExitCode.INCONCLUSIVE),
+    ],
+    ids=["exit code", "abort", "panic", "slow", "cut short"],
+)
+def test_a_node_may_end_slowly_but_must_not_crash(
+    tmp_path: Path, last_words: str, more: str, code: ExitCode
+) -> None:
+    system = store(tmp_path, COMPATIBLE, SHUTDOWN.format(last_words), more)
+    options = ("--faults", "upgrade", "--time", "4", "--seed", "1", "--timeout", "10s")
+    done = hearsay_here("run", "--system", system, *options, cwd=tmp_path)
+    assert done.returncode == code, done.stdout + done.stderr
+    assert ("stop_timeout_s" in done.stdout) is (code is ExitCode.INCONCLUSIVE)

@@ -193,7 +193,7 @@ def test_only_a_program_that_answers_gets_a_verdict(
 @pytest.mark.live
 def test_a_run_waits_for_programs_that_start_slowly(tmp_path: Path) -> None:
     use_program(tmp_path, "sh", "-c", f"sleep 3; exec node {ROOT}/examples/clients/store.js $0")
-    options = ("--faults", "none", "--time", "2", "--concurrency", "1")
+    options = ("--faults", "none", "--time", "2", "--concurrency", "5", "--rate", "1000")
     done = hearsay("run", "--system", "system.py", *options, cwd=tmp_path)
     assert done.returncode == 0, done
     assert "hung in connect" not in done.stdout

@@ -85,6 +85,7 @@ class System:
         self.nodes = self.disks = Unkillable()
         self.controls = Controls.of(self.nodes)
         self.polling = SimpleNamespace(lag=LagTracker())
+        self.guarded = SimpleNamespace(system=SimpleNamespace(stop_timeout_s=0))
         self._error = error
 
     def client(self, process: ProcessId, contact: int) -> Client:

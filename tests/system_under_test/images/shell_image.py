@@ -29,14 +29,15 @@ def build_image(folder: Path, *options: str) -> Path:
     os.mkfifo(root / "run/store/control")
     (root / "data/seed").write_text("seed\n")
     (root / "etc/passwd").write_text("store:x:70:70::/data:\n")
+    (root / "data/sealed").mkdir(0o555)
     return images.build(
         root,
+        "--config.workingdir=/data",
         *options,
         entrypoint=["sh", "-c"],
         cmd=["echo default"],
         env=["COLOUR=red", "SIZE=1"],
         volume=["/var/data"],
-        workingdir=["/data"],
     )
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gzip
+import stat
 import subprocess
 from collections.abc import Callable
 from contextlib import nullcontext
@@ -42,6 +44,16 @@ def test_a_damaged_archive_leaves_nothing_in_the_cache(
     with pytest.raises(BadInput, match=f"cannot unpack the image {archive}"):
         load_image(str(archive))
     assert not list(archive.parent.glob("images/*/"))
+
+
+def test_a_compressed_archive_is_recognized(archive: Path) -> None:
+    archive.write_bytes(gzip.compress(archive.read_bytes()))
+    with pytest.raises(BadInput, match="gunzip"):
+        load_image(str(archive))
+
+
+def test_the_user_can_delete_every_folder(archive: Path) -> None:
+    assert Path(load_image(str(archive)).root, "data/sealed").stat().st_mode & stat.S_IWUSR
 
 
 def test_an_image_for_another_processor_is_refused(tmp_path: Path) -> None:

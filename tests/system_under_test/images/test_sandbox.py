@@ -65,6 +65,18 @@ def test_all_that_a_node_writes_stays_in_its_directory(archive: Path, tmp_path: 
         shell(archive, volumes={"/etc/store.conf": tmp_path / "missing"})
 
 
+def test_an_empty_working_directory_is_the_nodes(archive: Path) -> None:
+    shell(build_image(archive.parent, "--config.workingdir=/srv/store"), "touch x")
+    assert (archive.parent / "nodes/n0/volumes/srv/store/x").exists()
+
+
+def test_a_file_of_the_user_is_read_only(archive: Path, tmp_path: Path) -> None:
+    (file := tmp_path / "store.conf").write_text("mine")
+    assert shell(archive, "cat /conf", volumes={"/conf": file}) == "mine"
+    with pytest.raises(RuntimeError, match="Read-only"):
+        shell(archive, "echo 1 > /conf", volumes={"/conf": file})
+
+
 @pytest.mark.parametrize("script", ["touch /x", "rm /etc/passwd", "mount -o remount,bind,rw /etc"])
 def test_a_node_cannot_change_the_image(archive: Path, script: str) -> None:
     with pytest.raises(RuntimeError, match=r"Read-only|permission denied"):
@@ -93,20 +105,24 @@ async def test_a_power_loss_takes_only_what_is_unsynced_in_a_volume(archive: Pat
     fault, data = PowerLoss(All()), archive.parent / "nodes/n0/volumes/data"
     async with nodes(archive, f"{write}; exec {SERVE}", fault) as system:
         injected = await inject(fault, system.controls, random.Random(1))
-        kept = {file.name: file.read_text() for file in data.iterdir()}
+        kept = {file.name: file.read_text() for file in data.iterdir() if file.is_file()}
         assert kept == {"seed": "seed\n", "synced": "1\n"}
         await undo(injected, system.controls)
 
 
 @pytest.mark.parametrize(
     ("last_words", "code"),
-    [("kill -ABRT $$", ExitCode.INVALID), ("touch /var/snapshot", ExitCode.INCONCLUSIVE)],
+    [
+        ("kill -ABRT $$", ExitCode.INVALID),
+        ("touch /var/snapshot", ExitCode.INCONCLUSIVE),
+        ("echo '{error,erofs}'; exit 1", ExitCode.INCONCLUSIVE),
+    ],
 )
 def test_a_death_is_a_finding_unless_the_read_only_image_caused_it(
     archive: Path, last_words: str, code: ExitCode
 ) -> None:
     serve = "nc -ll -p $PORT -e /bin/sh -c 'read call && echo > called'"
-    result = run(archive, f"mkfifo called; {serve} & cat called; {last_words}")
+    result = run(archive, f"chmod 700 /etc; mkfifo called; {serve} & cat called; {last_words}")
     assert result.exit_code is code
     assert ("SIGABRT" if code is ExitCode.INVALID else "volumes=") in str(result)
 
@@ -114,6 +130,11 @@ def test_a_death_is_a_finding_unless_the_read_only_image_caused_it(
 def test_a_program_that_the_image_lacks_is_not_blamed(archive: Path) -> None:
     with pytest.raises(EnvironmentFailure, match=r"cannot run n0.*execvp sh"):
         run(build_image(archive.parent, "--config.env=PATH=/nowhere"), "")
+
+
+def test_a_first_start_that_writes_into_the_image_gets_advice(archive: Path) -> None:
+    with pytest.raises(EnvironmentFailure, match="volumes="):
+        run(archive, "touch /var/log")
 
 
 def test_hosts_have_names_in_an_image(archive: Path) -> None:
