@@ -80,7 +80,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
     ),
     Cause.LITTLE_TESTED: Rule(
-        "A campaign tolerated too many runs, made no live or no simulated run, or saw no failover."
+        "A campaign tolerated too many runs, made no live or no simulated run, saw no failover,"
+        " reached a version in no run, or saw no effect of a kind of fault that you named."
     ),
     Cause.SELF_TEST_FAILED: Rule("A campaign's checkers missed the bug of its self-test."),
 }

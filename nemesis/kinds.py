@@ -249,6 +249,10 @@ def _on_nodes(fault: Callable[[Target], Fault]) -> TemplateFactory:
     return templates
 
 
+def _rolling_upgrades(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
+    return [_series(2_000, 0, *[Upgrade(AnyNode())] * len(nodes))]
+
+
 def _rollbacks(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     return [
         _series(2_000, 0, *[Upgrade(AnyNode())] * count, *[Downgrade(AnyNode())] * count)
@@ -542,6 +546,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         ),
     ),
     "upgrade:forward": FaultKind("no node goes back, even if the system allows that"),
+    "upgrade:rolling": FaultKind("all nodes are upgraded in turn", _rolling_upgrades),
     "upgrade:back": FaultKind("one node or all are upgraded, and then go back", _rollbacks),
 }
 """Every kind, followed by its variants."""

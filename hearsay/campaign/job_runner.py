@@ -34,6 +34,7 @@ from hearsay.campaign.records import (
     ShrinkJobResult,
     TaskResult,
 )
+from hearsay.campaign.sampling import FAULTS
 from hearsay.campaign.simulator import ShrunkRun, has_simulator, simulator_for, simulator_of
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause, Tolerance
@@ -47,8 +48,10 @@ from hearsay.library.run import RunWatcher, make_run
 from hearsay.library.run_result import RunResult
 from hearsay.library.shrink import shrink_live
 from hearsay.live.executor import Watcher
+from hearsay.nemesis.kinds import ALL, without_variant
 from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.report.text import failure_lines
+from hearsay.report.versions import version_changes
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomaly_labels, describe_verdict, verdict_message
@@ -254,6 +257,7 @@ def _task_result(
         run=_run_name(run.directory),
         seconds=_elapsed_s(clock),
         effective=_effective_faults(run),
+        goals=_goals(task, run) if task.live else {},
         impact=run.impact,
         checked=tuple(name for name in decided if name not in _META_CHECKERS),
         invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
@@ -323,6 +327,22 @@ def _effective_faults(run: RunResult) -> tuple[str, ...]:
     began = (it for it in run.events if isinstance(it, FaultBegan))
     counted = (True, None) if run.anomalies else (True,)
     return tuple(sorted({it.kind for it in began if effects.get(it.fault) in counted}))
+
+
+def _goals(task: Task, run: RunResult) -> dict[str, bool]:
+    """Return which versions the run has reached, and which of the user's faults took effect."""
+    kinds = set(map(without_variant, run.options.faults if run.options.schedule is None else ()))
+    goals = {}
+    if kinds & {"upgrade", ALL}:
+        reached = {version for *_, version in version_changes(run.options, run.events)}
+        goals = {f"version {it}": it in reached for it in run.options.versions[1:]}
+    if FAULTS not in task.sampled:  # Kinds that the campaign chose need not suit the system.
+        futile = {it.fault for it in run.events if type(it) is FaultEnded and it.effect is False}
+        for began in (it for it in run.events if type(it) is FaultBegan):
+            if (kind := without_variant(began.kind)) in kinds:
+                goal = f"{kind} faults"
+                goals[goal] = goals.get(goal, False) or began.fault not in futile
+    return goals
 
 
 def _rerun_result(job: RerunJob, run: RunResult, clock: RunClock) -> RerunResult:

@@ -62,6 +62,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
+        goals: What a live run was to test, such as "power faults", and whether it did.
         impact: What the faults of a live run did.
         is_bad_input: True if it could not be run for an error in the user's code or options.
         logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.
@@ -83,6 +84,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     seconds: float
     cause: str = ""
     effective: tuple[str, ...] = ()
+    goals: dict[str, bool] = {}
     impact: Impact | None = None
     is_bad_input: bool = False
     logs: str = ""

@@ -162,10 +162,11 @@ _FAULT_MIXES: Final = (
         8, ("partition:slow", "pause", "membership:transfer"), skips=1, keys=15, always=_BURSTS
     ),
     # Only these runs get past a system's first version.
-    _FaultMix(36, ("upgrade", "partition"), preferred=_SERIAL),
-    _FaultMix(34, ("upgrade",), extra=1),
-    _FaultMix(20, ("upgrade", "kill", "power"), preferred=_SERIAL),
-    _FaultMix(16, ("upgrade:back", "partition"), preferred=_SERIAL),
+    _FaultMix(30, ("upgrade", "partition"), preferred=_SERIAL),
+    _FaultMix(29, ("upgrade:rolling",), always=_SERIAL, preferred={NODES: "3"}),
+    _FaultMix(24, ("upgrade",), extra=1),
+    _FaultMix(16, ("upgrade", "kill", "power"), preferred=_SERIAL),
+    _FaultMix(12, ("upgrade:back", "partition"), preferred=_SERIAL),
 )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
@@ -287,7 +287,7 @@ def _campaign_exit_code(
 ) -> ExitCode:
     """Return the worst exit code of ``reasons``, and of the runs that are not tolerated."""
     codes = [
-        EXIT_CODES[result.verdict]
+        ExitCode.BAD_INPUT if result.is_bad_input else EXIT_CODES[result.verdict]
         for result in results.by_task.values()
         if result.verdict in EXIT_CODES
     ]
@@ -307,6 +307,7 @@ def _inconclusive_reasons(
     yield from _missing_failovers(record.choices, tasks, results)
     gaps = _coverage_gaps(table, record.spec.no_effect_percent)
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
+    yield from _missed_goals(tasks, results)
     canary = results.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
@@ -352,6 +353,18 @@ def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Ite
             yield f"most {mode} runs with faults proved nothing"
 
 
+def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[InconclusiveReason]:
+    is_met: dict[tuple[str, str], bool] = defaultdict(bool)
+    for result in results.by_task.values():
+        for goal, is_met_here in result.goals.items():
+            is_met[tasks[result.task].system_name, goal] |= is_met_here
+    for system, goal in (key for key in is_met if not is_met[key]):
+        headline = f"no run tested {goal}"
+        advice = "'hearsay run' says why a fault has no effect, and longer runs reach more versions"
+        detail = f"{headline} in {system}; {advice}"
+        yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
 def is_finished(path: Path) -> bool:
     """Return whether the campaign in the directory ``path`` ended without an interruption."""
     try:
@@ -365,7 +378,9 @@ def read_summary(path: Path) -> Summary:
     return read_json(path / "summary.json", Summary)
 
 
-_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()}
+_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()} | {
+    ExitCode.BAD_INPUT: "environment"
+}
 
 
 def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:

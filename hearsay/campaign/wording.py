@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import assert_never
 
+from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
 from hearsay.checker.impact import no_failover_warning
@@ -14,7 +15,8 @@ from hearsay.histories.formatting import format_count
 
 def headline(summary: Summary) -> str:
     """Return the verdict, followed by the sentence from ``describe_results``."""
-    labels = {KNOWN: "Known failures only", "environment": "The environment failed"}
+    cause = "Bad input" if summary.exit_code == ExitCode.BAD_INPUT else "The environment failed"
+    labels = {KNOWN: "Known failures only", "environment": cause}
     return (
         f"{labels.get(summary.verdict, summary.verdict.capitalize())}: {describe_results(summary)}"
     )

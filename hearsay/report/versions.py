@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from hearsay.histories.cluster.event import Event, FaultBegan
 from hearsay.histories.formatting import format_seconds
 from hearsay.nemesis.faults.upgrade import Downgrade, Upgrade
+from hearsay.planning.faults import node_names
 from hearsay.runs.options import RunOptions
 
 _DIRECTIONS: Final = {it.__struct_config__.tag: it.direction for it in (Upgrade, Downgrade)}
@@ -17,13 +19,17 @@ def version_lines(options: RunOptions, events: Iterable[Event]) -> list[str]:
     """Return a line for each node, if the system names versions; otherwise none."""
     if not (versions := options.versions):
         return []
-    indexes = {f"n{number}": 0 for number in range(options.nodes)}
-    lines = {node: f"{node} ran version {versions[0]}" for node in indexes}
+    lines = {str(node): f"{node} ran version {versions[0]}" for node in node_names(options)}
+    for node, time_ns, version in version_changes(options, events):
+        lines[node] += f" until {format_seconds(time_ns)}, then {version}"
+    return list(lines.values())
+
+
+def version_changes(options: RunOptions, events: Iterable[Event]) -> Iterator[tuple[str, int, str]]:
+    """Yield (node, time in ns, new version) for each upgrade or downgrade."""
+    indexes = Counter[str]()
     for event in events:
         if isinstance(event, FaultBegan) and event.kind in _DIRECTIONS:
             for node in event.nodes:
                 indexes[node] += _DIRECTIONS[event.kind]
-                lines[node] += (
-                    f" until {format_seconds(event.time)}, then {versions[indexes[node]]}"
-                )
-    return list(lines.values())
+                yield node, event.time, options.versions[indexes[node]]

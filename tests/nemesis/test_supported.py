@@ -172,7 +172,7 @@ def test_the_built_in_cluster_earns_every_stock_fault_but_upgrades() -> None:
     assert catalogue.supported().keys() == {*stock, "clock-failover"}
     excluded = catalogue.excluded_kinds(node_names(5))
     assert excluded.pop("only on request")
-    assert list(excluded.values()) == [["upgrade", "upgrade:back"]]
+    assert list(excluded.values()) == [["upgrade", "upgrade:rolling", "upgrade:back"]]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 
 

@@ -99,7 +99,8 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
 def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, 'versions = ("1", "2")'), 30)
     assert kinds(tasks[:1]) == {"upgrade", "partition"}
-    assert sum("upgrade" in kinds([task]) for task in tasks) >= 10
+    assert kinds(tasks[1:2]) == {"upgrade:rolling"}
+    assert sum(any("upgrade" in kind for kind in kinds([task])) for task in tasks) >= 10
 
 
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
@@ -228,6 +229,11 @@ def test_a_few_inconclusive_runs_leave_a_campaign_valid(
         conducted(tmp_path, lambda n: task_result(n, verdict if n < runs else "valid")).exit_code
         == code
     )
+
+
+def test_an_error_in_the_users_code_stays_bad_input_in_a_campaign(tmp_path: Path) -> None:
+    broken = replace(task_result(1, "environment"), is_bad_input=True)
+    assert conducted(tmp_path, lambda n: broken if n == 1 else task_result(n)).exit_code == 2
 
 
 def test_only_checked_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
