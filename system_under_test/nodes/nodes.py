@@ -689,8 +689,8 @@ class Nodes:
         if _read_only_errors(lines) <= member.harmless_errors:
             return ""
         return (
-            f"{node} tried to write into its image, which is read-only; name that folder in"
-            " Command(volumes=...)"
+            f"{node} tried to write into its image, which is read-only; map that folder into"
+            " node.directory with Command(volumes=...)"
         )
 
     def is_expected_exit(self, death: UnexpectedExit) -> bool:
