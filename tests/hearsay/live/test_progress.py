@@ -108,13 +108,13 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
 
 
 @pytest.mark.deep
-def test_clients_that_all_hang_in_connect_get_a_warning(project: Path) -> None:
+def test_clients_that_all_hang_when_they_reconnect_get_a_warning(project: Path) -> None:
     edit(
         project / "system.py",
         "        return Client(",
         "        await asyncio.sleep(1)\n        return Client(",
     )
-    message, _ = run(project, "--faults none --time 3 --timeout 200ms", 0)
+    message, _ = run(project, "--faults none --time 4 --timeout 200ms --option reconnect-ops=10", 0)
     assert "all clients hung in connect()" in message
 
 
