@@ -7,8 +7,10 @@ append then acts like a compare-and-set from the old string to the new one, so t
 Example: "a" is written, then "b" and "c" are appended at the same time, and later reads answer
 "ab" and "ac". Both appends replaced "a", but only one of them can have done so.
 
-If several sequences of writes and appends give the same string, only stale reads are found here;
-the rest is left to a search.
+If several sequences of writes and appends give the same string, the algorithm *guesses* that the
+read saw the latest of them. A linearization that it finds in this way is a real one. But if it
+finds none, the guess may have been wrong. It then reports only stale reads, and leaves the rest to
+a search.
 """
 
 from __future__ import annotations
@@ -20,10 +22,11 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from hearsay.checker.linearizability.answer import Answer, Undecided
+from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear import registers
 from hearsay.checker.linearizability.near_linear.base import (
     FAILED,
+    MIN_TIME,
     OK,
     PatternCounterexample,
     Rows,
@@ -40,28 +43,12 @@ _UNWRITTEN: Final = "no sequence of the writes and appends produces the text tha
 _DIVERGED: Final = "a string was appended only once, but reads show it after two different prefixes"
 _STALE: Final = "the read misses an earlier, completed update that nothing had overwritten"
 
-_MANY_WRITERS: Final = -1
-"""A marker used instead of an op's index when several ops could have supplied a piece of text.
-
-It marks a piece that was written or appended twice, and the empty string, which fits anywhere.
-"""
-
-
-class _Derivation(NamedTuple):
-    """One step in the making of a string that was read, such as appending "b" to "a".
-
-    ``row`` is the index of the write or append. ``before`` is the string that it extended ("a"), or
-    None for a write. ``reader`` is the index of a read that reveals this step, say by returning
-    "ab" or "abc".
-    """
-
-    row: int
-    before: str | None
-    reader: int
+_INITIAL: Final = -1
+"""Stands for the initial text where the index of a write or append is expected."""
 
 
 class _Calls(NamedTuple):
-    """Three lists with one entry per op: its kind of call, its outcome, and its string.
+    """Lists with one entry per op: its kind of call, its outcome, its string, and its times.
 
     ``value`` has the string that the op wrote, appended or read, as an index into ``Rows.values``.
     """
@@ -69,18 +56,18 @@ class _Calls(NamedTuple):
     kind: list[int]
     outcome: list[int]
     value: list[int]
+    invoked: list[int]
+    completed: list[int]
 
 
 def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounterexample]]:
     """Decide whether the operations on the text of each key are linearizable.
 
-    The algorithm requires that only one sequence of writes and appends can produce each read's
-    answer.
-
     Correctness: If a read shows an appended piece, the prefix before that piece is the value that
     the append extended. So the append acts like a compare-and-set from that prefix, and
     ``registers.decide_keys`` applies. An append that no read shows either never happened, or was
-    overwritten before the next read. So it acts like a write of a value that nobody read.
+    overwritten before the next read. So it acts like a write of a value that nobody read. The
+    register's values are the indices of the ops that produced them, so equal texts stay apart.
 
     Cost: O(n log n), and the length of all distinct texts that were read.
     """
@@ -89,30 +76,22 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounte
     names = ("f", "argument", "expected", "result")
     as_register = {name: np.full(rows.row.size, NO_VALUE, dtype=np.int64) for name in names}
     as_register["f"][:] = FUNCTIONS.index("read")
-    decided: dict[int, Answer[PatternCounterexample]] = {}
     kind = rows.kinds("read", "write", "append")
     value_ids = np.where(kind == _READ, rows.result, rows.argument)
-    calls_by_row = _Calls(kind.tolist(), rows.outcome.tolist(), value_ids.tolist())
+    columns = (kind, rows.outcome, value_ids, rows.invoked, rows.completed)
+    calls_by_row = _Calls(*(column.tolist() for column in columns))
     keys = [_KeyHistory(rows, calls_by_row, key, initial_text) for key in range(rows.key_count)]
-    for key, calls in enumerate(keys):
-        problem = calls.derive_reads()
-        if problem is _AMBIGUOUS:
-            problem = calls.stale_read(rows) or problem
-        if problem is not None:
-            decided[key] = problem
-            continue
-        for row, function, *values in calls.as_register_ops():
+    problems = [calls.derive_reads() for calls in keys]
+    for calls, problem in zip(keys, problems, strict=True):
+        for row, function, *values in calls.as_register_ops() if problem is None else ():
             as_register["f"][row] = FUNCTIONS.index(function)
             for name, value in zip(names[1:], values, strict=True):
                 if value is not None:
                     as_register[name][row] = numbers.setdefault(value, len(numbers))
-    answers = registers.decide_keys(
-        replace(rows, values=tuple(numbers), **as_register), initial_text
-    )
+    answers = registers.decide_keys(replace(rows, values=tuple(numbers), **as_register), _INITIAL)
     return [
-        decided.get(key)
-        or (calls.add_reads(answer) if isinstance(answer, PatternCounterexample) else answer)
-        for key, (calls, answer) in enumerate(zip(keys, answers, strict=True))
+        calls.conclude(problem, answer)
+        for calls, problem, answer in zip(keys, problems, answers, strict=True)
     ]
 
 
@@ -121,74 +100,92 @@ class _KeyHistory:
 
     def __init__(self, rows: Rows, calls: _Calls, key: int, initial: str) -> None:
         self._initial = initial
-        self._kind, self._outcome, value_ids = calls
+        self._kind, self._outcome, value_ids, self._invoked, self._completed = calls
         self._rows = [row for row in range(*rows.span(key)) if self._outcome[row] != FAILED]
         values = {row: rows.values[value_ids[row]] for row in self._rows if value_ids[row] >= 0}
         self._text = {row: "" if value is None else value for row, value in values.items()}
-        self._writers: tuple[dict[Value, int], ...] = ({}, {}, {})
+        self._writers: tuple[dict[Value, list[int]], ...] = ({}, {}, {})
         for row in self._rows:
-            writers = self._writers[self._kind[row]]
-            text = self._text.get(row)
-            writers[text] = _MANY_WRITERS if text in writers or text == "" else row
+            self._writers[self._kind[row]].setdefault(self._text.get(row), []).append(row)
         self._lengths = sorted({len(str(text)) for text in self._writers[_APPEND] if text})
-        self._derivations: dict[str, _Derivation] = {}
-        self._text_after: dict[int, str] = {}
+        self._producers: dict[str, list[int]] = {}
+        """The ops that may have produced each text, as far as reads were derived."""
+        self._source: dict[int, int] = {}
+        """Maps a read, or an append that a read shows, to the op whose result it found."""
+        self._shown: dict[int, tuple[str, int]] = {}
+        """Maps a write or append to the text that it produced, and the first read that shows so."""
         self._possible: dict[str, bool] = {}
+        self._is_ambiguous = False
 
     def derive_reads(self) -> Answer[PatternCounterexample] | None:
-        """Explain each read's answer as one write followed by appends; return None on success.
-
-        Otherwise return the key's verdict: a ``PatternCounterexample``, or ``Undecided``.
-        """
+        """Explain each read's answer as one write followed by appends; return None on success."""
         if any(self._kind[row] < 0 for row in self._rows) or not all(
             isinstance(text, str) for text in self._text.values()
         ):
             return _UNSUPPORTED
         if any(self._initial.endswith(str(piece)) for piece in self._writers[_APPEND]):
-            return _AMBIGUOUS  # An append is empty, or may produce the initial text again.
+            self._is_ambiguous = True  # An append is empty, or may produce the initial text again.
+            return _AMBIGUOUS
         for row in self._rows:
             if self._kind[row] == _READ and self._outcome[row] == OK:
-                problem = self._derive(str(self._text[row]), row)
+                problem = self._derive(row)
                 if problem is not None:
                     return problem
         return None
 
-    def _derive(self, text: str, reader: int) -> Answer[PatternCounterexample] | None:
-        """Record which write and appends produced ``text``; ``reader`` is the index of its read.
+    def conclude(
+        self, problem: Answer[PatternCounterexample] | None, answer: Answer[PatternCounterexample]
+    ) -> Answer[PatternCounterexample]:
+        """Return the key's verdict, from that of ``derive_reads`` and that of the register."""
+        if problem is None and isinstance(answer, Linearizable):
+            return answer
+        if self._is_ambiguous:
+            return self._stale_read() or _AMBIGUOUS
+        if problem is None and isinstance(answer, PatternCounterexample):
+            return self._add_reads(answer)
+        return problem or answer
 
-        Return None on success, ``Undecided`` if the text can be composed in several ways, or a
-        ``PatternCounterexample`` if no composition is consistent.
+    def _derive(self, reader: int) -> PatternCounterexample | None:
+        """Record which write and appends produced the answer of ``reader``, from the last one back.
+
+        Return a counterexample if nothing can produce it, or if it contradicts another read.
         """
-        full_text = text
-        while text != self._initial and text not in self._derivations:
-            writer = self._writers[_WRITE].get(text)
+        later, text = reader, str(self._text[reader])
+        while producers := self._producers_of(text):
+            # Rows are in the order of invocation, so this is the latest that began in time.
+            begun = bisect(producers, self._completed[reader], key=self._invoked_at)
+            row = producers[max(begun - 1, 0)]
+            self._is_ambiguous |= len(producers) > 1
+            self._source[later] = row
+            if row == _INITIAL:
+                return None
+            if row in self._shown:
+                other_text, other_reader = self._shown[row]
+                if other_text == text:
+                    return None
+                evidence = self._source_rows(reader) | self._source_rows(other_reader)
+                return counterexample_of(evidence, [other_reader, reader], _DIVERGED)
+            self._shown[row] = (text, reader)
+            if self._kind[row] == _WRITE:
+                return None
+            later, text = row, text.removesuffix(str(self._text[row]))
+        return counterexample_of(self._source_rows(reader), [reader], _UNWRITTEN)
+
+    def _invoked_at(self, row: int) -> int:
+        return MIN_TIME if row == _INITIAL else self._invoked[row]
+
+    def _producers_of(self, text: str) -> list[int]:
+        """Return the writes and appends that can have ``text`` as their result, ascending."""
+        if text not in self._producers:
+            starts = [_INITIAL] if text == self._initial else []
+            starts += self._writers[_WRITE].get(text, ())
             suffixes = self._appended_suffixes(text)
-            if (writer is not None) + len(suffixes) > 1:
+            if len(starts) + len(suffixes) > 1:
                 # "5,12," ends with "2," as well as with "12,", but nothing can produce "5,1".
-                suffixes = [
-                    suffix for suffix in suffixes if self._is_possible(text[: -len(suffix)])
-                ]
-            if (writer is not None) + len(suffixes) > 1:
-                return _AMBIGUOUS
-            row = self._writers[_APPEND][suffixes[0]] if suffixes else writer
-            if row == _MANY_WRITERS:
-                return _AMBIGUOUS
-            if row is None:
-                return counterexample_of(self._source_rows(full_text), [reader], _UNWRITTEN)
-            self._derivations[text] = _Derivation(
-                row, text[: -len(suffixes[0])] if suffixes else None, reader
-            )
-            if suffixes:
-                other = self._text_after.setdefault(row, text)
-                if other != text:
-                    readers = [self._derivations[other].reader, reader]
-                    evidence = self._source_rows(full_text) | self._source_rows(
-                        str(self._text[readers[0]])
-                    )
-                    return counterexample_of(evidence, readers, _DIVERGED)
-                text = text[: -len(suffixes[0])]
-        is_written = self._initial in self._writers[_WRITE]
-        return _AMBIGUOUS if text == self._initial and is_written else None
+                suffixes = [it for it in suffixes if self._is_possible(text.removesuffix(it))]
+            appends = (row for suffix in suffixes for row in self._writers[_APPEND][suffix])
+            self._producers[text] = sorted((*starts, *appends))
+        return self._producers[text]
 
     def _appended_suffixes(self, text: str) -> list[str]:
         """Return the suffixes of ``text`` that some op appended."""
@@ -209,14 +206,13 @@ class _KeyHistory:
                 possible[pending.pop()] = is_start or any(possible[prefix] for prefix in prefixes)
         return possible[text]
 
-    def stale_read(self, rows: Rows) -> PatternCounterexample | None:
+    def _stale_read(self) -> PatternCounterexample | None:
         """Return a counterexample if a read misses the last write or append before it, else None.
 
         The miss is excused if another write may have overwritten the missed op, and the read's
         answer begins with the value of that write.
         """
-        invoked = dict(zip(self._rows, rows.invoked[self._rows].tolist(), strict=True))
-        ended = dict(zip(self._rows, rows.completed[self._rows].tolist(), strict=True))
+        invoked, ended = self._invoked, self._completed
         writes = [row for row in self._rows if self._kind[row] == _WRITE]
         answered = [row for row in self._rows if self._outcome[row] == OK]
         changes = [row for row in answered if self._kind[row] != _READ]
@@ -239,41 +235,36 @@ class _KeyHistory:
                 return counterexample_of(parts, [read, newest], _STALE)
         return None
 
-    def _source_rows(self, text: str) -> set[int]:
-        """Return the indices of the write and appends whose values concatenate to ``text``.
+    def _source_rows(self, reader: int) -> set[int]:
+        """Return the write and the appends whose values concatenate to the answer of ``reader``.
 
         Only those that ``_derive`` has identified so far are included.
         """
         rows = set()
-        while text in self._derivations:
-            derivation = self._derivations[text]
-            rows.add(derivation.row)
-            if derivation.before is None:
+        text = str(self._text[reader])
+        while (producers := self._producers.get(text)) and (row := producers[0]) != _INITIAL:
+            rows.add(row)
+            if self._kind[row] == _WRITE:
                 break
-            text = derivation.before
+            text = text.removesuffix(str(self._text[row]))
         return rows
 
-    def add_reads(self, counterexample: PatternCounterexample) -> PatternCounterexample:
+    def _add_reads(self, counterexample: PatternCounterexample) -> PatternCounterexample:
         """Add to ``counterexample`` the reads that show which string each append extended."""
         evidence = set(counterexample.evidence)
         for row in counterexample.evidence:
-            if row in self._text_after:
-                reader = self._derivations[self._text_after[row]].reader
-                evidence |= {reader, *self._source_rows(str(self._text[reader]))}
+            if self._kind[row] == _APPEND and row in self._shown:
+                _, reader = self._shown[row]
+                evidence |= {reader, *self._source_rows(reader)}
         return counterexample_of(evidence, counterexample.culprits, counterexample.hint)
 
-    def as_register_ops(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
+    def as_register_ops(self) -> Iterator[tuple[int, str, int | None, int | None, int | None]]:
         """Yield each op as a register op: (index, function, argument, cas's old value, result)."""
         for row in self._rows:
-            text = self._text.get(row)
+            source = self._source.get(row)
             if self._kind[row] == _READ:
-                yield row, "read", None, None, text
-            elif self._kind[row] == _WRITE:
-                yield row, "write", text, None, None
-            elif row in self._text_after:
-                after = self._text_after[row]
-                before = self._derivations[after].before
-                yield row, "cas", after, before, before if self._outcome[row] == OK else None
+                yield row, "read", None, None, source
+            elif source is None:  # It is a write, or an append that no read shows.
+                yield row, "write", row, None, None
             else:
-                # Nobody saw this text, so it gets a value that no other operation has.
-                yield row, "write", (row,), None, None
+                yield row, "cas", row, source, source if self._outcome[row] == OK else None
