@@ -10,11 +10,13 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.jit_cache import stamp_file, use_jit_cache
+from hearsay.base import jit
+from hearsay.base.jit_cache import record_compiled
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.near_linear.dispatch import dispatch
+from hearsay.checker.linearizability.search.compiled.search import Refuter, search_compiled
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS
@@ -26,7 +28,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId
 from hearsay.system_under_test.processes.parent import PARENT_HELP, die_with_parent
 
-CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
+CORPUS: Final = Path(__file__).parent / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}
 """Initial values for the objects in the sample histories, by model; other objects begin empty."""
 
@@ -52,25 +54,21 @@ SAMPLES: Final = (*MODELS, *WORKLOADS)
 
 def precompile(samples: Iterable[str] = SAMPLES) -> None:
     """Check the named samples with all algorithms that fit, which compiles their JIT functions."""
-    use_jit_cache()
-    from hearsay.base import jit  # noqa: PLC0415  It imports numba, which reads the cache's path.
-
     jit.INTERPRETED_LINES_MAX = 0
     for name in samples:
         if name in MODELS:
             _check_objects(name)
         else:
             _check_transactions(name)
-        if path := stamp_file(name):
-            path.touch()
+        record_compiled(name)
 
 
 def _check_objects(name: str) -> None:
-    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_compiled  # noqa: PLC0415
-
     initial = INITIAL.get(name)
     model = MODELS[name](initial)
-    for path in sorted(CORPUS.glob(f"*linearizable/{name}/*.*")):
+    paths = sorted(CORPUS.glob(f"*linearizable/{name}/*.*"))
+    assert paths, f"{CORPUS} has no history of the model {name}"
+    for path in paths:
         for part in read_history(path, CODECS[name]).history.by_key().values():
             answer = dispatch(part.columns(), name, initial)
             for traced in (False, True):

@@ -1,7 +1,7 @@
 """Set how thorough tests are: ``HYPOTHESIS_PROFILE`` or ``--hypothesis-profile``.
 
-``quick``, the default, always tries the same examples, and ``deep``, which ``nox -s deep`` uses,
-tries more of them. ``nightly``, which ``nox -s soak`` uses, tries others each time and prints
+``quick``, the default, always tries the same examples, and ``deep``, which ``nox -s thorough``
+uses, tries more of them. ``nightly``, which ``nox -s soak`` uses, tries others each time and prints
 how to repeat a failure.
 
 Tests whose thoroughness can be raised have the marker ``hypothesis``. Hypothesis adds it to its own
@@ -11,6 +11,8 @@ tests, and this file adds it to tests that use the fixture ``histories`` or ``de
 from __future__ import annotations
 
 import os
+import shlex
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,7 +20,6 @@ import pytest
 from hypothesis import settings
 
 from hearsay.base.garbage_collection import relax_gc
-from hearsay.base.jit_cache import use_jit_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 
@@ -39,10 +40,9 @@ for _name in ("COLUMNS", "LINES", "FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "
     os.unsetenv(_name)  # readline sets the first two behind the back of ``os.environ``.
 # Or the tests of --network hosts could not run in a worker that has used gRPC before.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-use_jit_cache()
 relax_gc()
 
-OPT_IN_MARKERS = ("browser", "deep", "deterministic")
+pytest_plugins = ("tests.skips", "tests.tiers")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -70,16 +70,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return (is_deselected and collection_path.name == "test_in_browser.py") or None
 
 
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect tests with a marker in ``OPT_IN_MARKERS``, unless ``-m`` names it (``-m deep``)."""
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if {"histories", "depth"} & set(getattr(item, "fixturenames", ())):
             item.add_marker("hypothesis")
-    deselected = [marker for marker in OPT_IN_MARKERS if marker not in config.option.markexpr]
-    unwanted = [item for item in items if any(map(item.get_closest_marker, deselected))]
-    if unwanted:
-        config.hook.pytest_deselected(items=unwanted)
-        items[:] = [item for item in items if item not in unwanted]
 
 
 def pytest_collection_finish() -> None:
@@ -95,6 +90,15 @@ def _thresholds(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _no_compiler_in_the_quick_tier(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Keep interpreting JIT functions, because compiling them takes longer than these tests."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not request.config.option.markexpr:
+            patch.setattr("hearsay.base.jit.INTERPRETED_LINES_MAX", sys.maxsize)
+        yield
+
+
 @pytest.fixture(params=SIDES)
 def both_ways(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Run a test twice: with all size thresholds forced low, and forced high."""
@@ -105,8 +109,8 @@ def both_ways(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -
 def golden(request: pytest.FixtureRequest) -> GoldenFiles:
     """Return the stored files that this test compares with; ``--rewrite`` rewrites them."""
     test, _, _ = request.node.nodeid.partition("::")
-    if request.node.get_closest_marker("deep"):
-        test += " -m deep"
+    if selection := request.config.option.markexpr:
+        test += f" -m {shlex.quote(selection)}"
     return GoldenFiles(rewrites=request.config.getoption("--rewrite"), test=test)
 
 

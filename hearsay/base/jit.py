@@ -6,29 +6,34 @@ that it is, until it has done enough work to deserve the compiler. The results a
 way.
 
 Numba has no public means for this, so pyproject.toml admits only one of its minor versions. If the
-private ones are missing all the same, every JIT function is compiled at its first call.
+private ones are missing all the same, every process compiles each JIT function at its first call.
 """
 
 from __future__ import annotations
 
 import fcntl
+import pickle
 import select
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from types import FrameType, FunctionType
-from typing import Any, Final, TypeVar, cast
+from typing import IO, Any, Final, TypeVar, cast
 
 import numpy as np
 from numba import config, njit
-from numba.core.caching import FunctionCache, IndexDataCacheFile
+from numba.core.caching import NullCache
+from numba.core.compiler import CompileResult
 from numba.core.compiler_lock import global_compiler_lock
 from numba.core.dispatcher import Dispatcher
 from numba.core.registry import CPUDispatcher
+from numba.core.serialize import dumps
 
 from hearsay.base import jit_cache
+from hearsay.base.files import write_atomically
+from hearsay.base.jit_fingerprint import fingerprint
 from hearsay.base.wall_clock import deadlines_suspended, monotonic_seconds
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
@@ -49,23 +54,19 @@ It may have been stopped.
 """
 _NUMBA_INTERNALS: Final = (
     (CPUDispatcher, "_compile_for_args"),
-    (FunctionCache, "_index_key"),
-    (IndexDataCacheFile, "_load_index"),
+    (CompileResult, "_reduce"),
+    (CompileResult, "_rebuild"),
 )
-"""The private methods of numba that ``_JitDispatcher`` overrides or calls."""
+"""The private methods of numba that the classes below override or call."""
 
 
-def lazy_jit(function: _Function, *, is_hot: bool = False, **options: Any) -> _Function:
-    """Return ``function`` as a cached JIT function; ``options`` are those of ``numba.njit``.
-
-    A JIT function that ``is_hot`` gets only large jobs, and is never interpreted.
-    """
+def lazy_jit(function: _Function, **options: Any) -> _Function:
+    """Return ``function`` as a cached JIT function; ``options`` are those of ``numba.njit``."""
     if vars(config)["DISABLE_JIT"]:
         return function
     if not all(hasattr(owner, name) for owner, name in _NUMBA_INTERNALS):
-        return cast("_Function", njit(cache=True, **options)(function))
+        return cast("_Function", njit(**options)(function))
     dispatcher = _JitDispatcher(function, targetoptions={"nopython": True, **options})
-    dispatcher.lines = INTERPRETED_LINES_MAX if is_hot else 0
     dispatcher.enable_caching()
     return cast("_Function", dispatcher)
 
@@ -81,8 +82,13 @@ class _LineLimitExceeded(Exception):
 
 
 class _JitDispatcher(cast("Any", CPUDispatcher)):  # type: ignore[misc]
-    lines: int
+    lines = 0
     """How many lines have been interpreted."""
+    _cache: NullCache
+
+    def enable_caching(self) -> None:
+        if folder := jit_cache.cache_dir():
+            self._cache = _Cache(self, folder)
 
     def _compile_for_args(self, *args: Any) -> Any:
         """Return what to call with ``args``; numba asks if it has no machine code for them yet."""
@@ -133,41 +139,64 @@ class _JitDispatcher(cast("Any", CPUDispatcher)):  # type: ignore[misc]
         with global_compiler_lock, deadlines_suspended():
             while jit_cache.pre_compile_hooks:
                 jit_cache.pre_compile_hooks.pop()()
-            with self._compile_lock():
+            with self._compile_lock(signature):
                 return super().compile(signature)
 
-    def _has_cache(self) -> bool:
-        return isinstance(self._cache, FunctionCache)
-
     def _is_cached(self, signature: Any) -> bool:
-        if not self._has_cache():
-            return False
-        stored = self._cache
-        key = stored._index_key(signature, self.targetctx.codegen())  # noqa: SLF001
-        return key in stored._cache_file._load_index()  # noqa: SLF001
+        return isinstance(self._cache, _Cache) and self._cache.file(signature).exists()
 
     @contextmanager
-    def _compile_lock(self) -> Iterator[None]:
-        """Keep other processes from compiling this JIT function; they will find it in the cache.
-
-        If two stored it at once for different types, numba could mix up the two machine codes.
-        """
-        if not self._has_cache():
-            yield
-            return
-        folder = Path(self.stats.cache_path)
+    def _compile_lock(self, signature: Any) -> Iterator[None]:
+        """Keep other processes from compiling the same; they will find it in the cache."""
         deadline_s = monotonic_seconds() + _LOCK_TIMEOUT_S
-        folder.mkdir(parents=True, exist_ok=True)
-        with (folder / f"{self.py_func.__module__}.{self.__name__}.lock").open("w") as lock:
-            while monotonic_seconds() < deadline_s:
-                with suppress(BlockingIOError):
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    break
-                # This is a sleep of 50 ms.
-                select.select([], [], [], 0.05)
-            else:
-                self._cache.disable()
+        with ExitStack() as held:
+            # The lock only saves work, so we can do without it.
+            with suppress(OSError):
+                if isinstance(self._cache, _Cache):
+                    path = self._cache.file(signature).with_suffix(".lock")
+                    lock = held.enter_context(path.open("w"))
+                    while not _try_lock(lock) and monotonic_seconds() < deadline_s:
+                        select.select([], [], [], 0.05)  # This is a sleep of 50 ms.
             yield
+
+
+def _try_lock(file: IO[str]) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+class _Cache(NullCache):
+    """Stores each compiled version of a function in a file that is named after its fingerprint.
+
+    Numba's own cache numbers its files and lists them in an index. It can mix them up if two
+    processes write at once, or if one is killed while it writes.
+    """
+
+    def __init__(self, function: _JitDispatcher, folder: Path) -> None:
+        self._function = function
+        self._folder = folder
+
+    def file(self, signature: Any) -> Path:
+        module = self._function.py_func.__module__.rpartition(".")[2]
+        name = f"{module}.{self._function.__name__}-{fingerprint(self._function, signature)}"
+        return self._folder / f"{name}.nbc"
+
+    def load_overload(self, sig: Any, target_context: Any) -> Any:
+        try:
+            stored = pickle.loads(self.file(sig).read_bytes())  # noqa: S301  We wrote it.
+        except (OSError, EOFError, pickle.UnpicklingError):  # It is missing, or was cut short.
+            return None
+        target_context.refresh()
+        return cast("Any", CompileResult)._rebuild(target_context, *stored)  # noqa: SLF001
+
+    def save_overload(self, sig: Any, cres: Any) -> None:
+        # Such code holds addresses, which mean nothing in another process.
+        if not cres.library.has_dynamic_globals:
+            with suppress(OSError):  # The disk is full, say; the next process compiles again.
+                write_atomically(self.file(sig), cast("Any", dumps)(cres._reduce()))  # noqa: SLF001
 
 
 def _writable_arrays(value: object) -> Iterator[np.ndarray[Any, Any]]:

@@ -18,7 +18,7 @@ import typer
 
 from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
-from hearsay.base.jit_cache import pre_compile_hooks, use_jit_cache
+from hearsay.base.jit_cache import pre_compile_hooks
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.init_ci import commands as init_commands
 from hearsay.cli.inspecting import commands as inspect_commands
@@ -92,7 +92,6 @@ def main(commands: typer.Typer = app) -> None:
     # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     ignore_broken_pipes()
-    use_jit_cache()
     pre_compile_hooks.append(lambda: _print_errors(COMPILING_MESSAGE))
     progress.displays.append(_stage_bar)
     relax_gc()

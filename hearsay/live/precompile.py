@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.jit_cache import stamp_file
+from hearsay.base.jit_cache import needs_compiling
 from hearsay.checker.base import Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX
@@ -36,7 +36,7 @@ def samples_for(checkers: Iterable[Checker], seconds: float, rate_hz: float) -> 
         elif isinstance(checker, LinearizabilityChecker):
             # Users' models need only the search, and every model's samples compile that.
             names.append((identify_stock_model(checker.model) or ("counter",))[0])
-    return [name for name in names if (path := stamp_file(name)) and not path.exists()]
+    return list(filter(needs_compiling, names))
 
 
 @contextmanager

@@ -30,11 +30,12 @@ def _add_up(totals: Any, count: int) -> tuple[int, bool]:
 @pytest.fixture
 def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], Any]:
     """Return a function that makes a JIT function as a new process would; the cache is shared."""
-    monkeypatch.setattr(numba.config, "CACHE_DIR", str(tmp_path))
+    monkeypatch.setenv("NUMBA_CACHE_DIR", str(tmp_path))
     monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 5_000)
     return lambda: jit.lazy_jit(_add_up)
 
 
+@pytest.mark.cpu_allowance(1)
 def test_a_jit_function_is_interpreted_until_it_takes_too_long(
     fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -61,21 +62,37 @@ def test_a_jit_function_is_compiled_at_once_if_numba_lacks_a_private_method(
     fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(jit, "_NUMBA_INTERNALS", (*jit._NUMBA_INTERNALS, (numba.njit, "_renamed")))
-    jitted, later = fresh(), fresh()
-    assert jitted(np.zeros(1, np.int64), 10) == later(np.zeros(1, np.int64), 10) == (90, True)
+    jitted = fresh()
+    assert jitted(np.zeros(1, np.int64), 10) == (90, True)
     assert jitted.signatures
-    assert later.stats.cache_hits
+    assert jitted.stats.cache_path is None, "numba's own cache would miss a changed callee"
 
 
-def test_a_jit_function_is_not_stored_while_another_process_compiles_it(
+@pytest.mark.cpu_allowance(2)
+def test_a_damaged_file_or_a_lock_that_is_never_released_only_costs_time(
     fresh: Callable[[], Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
     monkeypatch.setattr(jit, "_LOCK_TIMEOUT_S", 0.01)
-    jitted = fresh()
-    with Path(jitted.stats.cache_path, f"{__name__}._add_up.lock").open("w") as lock:
+    fresh()(np.zeros(1, np.int64), 10)
+    (stored,) = tmp_path.rglob("*.nbc")
+    stored.write_bytes(stored.read_bytes()[:100])
+    assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
+    stored.unlink()
+    with stored.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        assert jitted(np.zeros(1, np.int64), 10_000) == (9_999 * 10_000, True)
-    assert not list(tmp_path.rglob("*.nbc"))
+        assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
+    assert stored.exists()
+
+
+@pytest.mark.cpu_allowance(1)
+def test_cached_code_is_not_used_once_a_callee_has_changed(
+    fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
+    assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
+    monkeypatch.setitem(globals(), "_double", jit.callee_jit(lambda number: 3 * number))
+    assert fresh()(np.zeros(1, np.int64), 10) == (135, True)
 
 
 def test_suspended_time_does_not_count_towards_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.jit_cache import record_compiled
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -24,7 +25,7 @@ def test_only_a_long_run_compiles_and_only_what_is_missing(
     assert samples_for(checkers, seconds=30, rate_hz=100) == ["queue", "append"]
     assert samples_for(checkers, seconds=3, rate_hz=1000) == []
     assert samples_for(checkers, seconds=30, rate_hz=10) == []
-    (tmp_path / "queue.compiled").touch()
+    record_compiled("queue")
     assert samples_for(checkers, seconds=30, rate_hz=100) == ["append"]
 
 

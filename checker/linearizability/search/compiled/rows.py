@@ -3,10 +3,6 @@
 A configuration is stored as a *row* of 64-bit words, which the package's docstring shows. New rows
 are collected in the *pool*, ``Memory.pool``. The numbered pruning rules are listed in
 ``breadth_first.py``.
-
-Numba recompiles a cached JIT function only if the file that defines it has changed.  Hearsay's
-commands and tests work around that (``hearsay/base/jit_cache.py``).  In any other program, touch
-``breadth_first.py`` after a change in this file.
 """
 
 from __future__ import annotations

@@ -1,0 +1,97 @@
+"""Sort tests into tiers by their markers, and keep the quick tier quick.
+
+A test without one of ``OPT_IN_MARKERS`` is in the quick tier. CONTRIBUTING.md says which tier a new
+test belongs to.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Generator, Iterable
+from typing import Any, Final
+
+import pytest
+
+OPT_IN_MARKERS: Final = frozenset({"browser", "deep", "deterministic", "full"})
+CPU_ALLOWANCE_S: Final = 0.5
+"""The CPU time that a quick case may take, with its fixtures and the processes that it awaits.
+
+Cases are meant to take under 0.2 s. The rest is a margin for slow machines, and for the imports
+that the first case of a kind pays for.
+"""
+
+_STARTED_S: Final = pytest.StashKey[float]()
+_OVER_ALLOWANCE: Final = "over_cpu_allowance"
+
+
+def deep_after(count: int, cases: Iterable[object]) -> list[object]:
+    """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.deep``."""
+    return _marked_after(count, cases, pytest.mark.deep)
+
+
+def full_after(count: int, cases: Iterable[object]) -> list[object]:
+    """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.full``."""
+    return _marked_after(count, cases, pytest.mark.full)
+
+
+def _marked_after(count: int, cases: Iterable[object], mark: pytest.MarkDecorator) -> list[object]:
+    rows = (case if isinstance(case, tuple) else (case,) for case in cases)
+    return [
+        pytest.param(*row, marks=[mark] if position >= count else [])
+        for position, row in enumerate(rows)
+    ]
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Deselect the tests that have an opt-in marker which ``-m`` does not name."""
+    named = set(re.findall(r"\w+", config.option.markexpr))
+    config.hook.pytest_deselected(items=[it for it in items if not _opt_in_markers(it) <= named])
+    items[:] = [item for item in items if _opt_in_markers(item) <= named]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    item.stash[_STARTED_S] = _cpu_seconds()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, Any, pytest.TestReport]:
+    if call.when == "teardown" and not _opt_in_markers(item):
+        marker = item.get_closest_marker("cpu_allowance")
+        allowance_s = marker.args[0] if marker else CPU_ALLOWANCE_S
+        if (used_s := _cpu_seconds() - item.stash[_STARTED_S]) > allowance_s:
+            # A property reaches the terminal also from a worker of pytest-xdist.
+            item.user_properties.append((_OVER_ALLOWANCE, f"{used_s:6.2f} s of {allowance_s} s"))
+    report: pytest.TestReport = yield
+    return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Name the quick cases that took too much CPU time. They pass, because machines differ."""
+    lines = [
+        f"{value}  {report.nodeid}"
+        for reports in terminalreporter.stats.values()
+        for report in reports
+        for name, value in getattr(report, "user_properties", ())
+        if name == _OVER_ALLOWANCE
+    ]
+    if lines:
+        terminalreporter.section("over their allowance of CPU time", yellow=True)
+        for line in sorted(lines, reverse=True):
+            terminalreporter.line(line)
+        terminalreporter.line("Make these cases cheaper, or mark them with @pytest.mark.deep.")
+
+
+def _opt_in_markers(item: pytest.Item) -> frozenset[str]:
+    """Return the markers that ``-m`` must name to select ``item``; none if it is a quick test."""
+    markers = OPT_IN_MARKERS.intersection(marker.name for marker in item.iter_markers())
+    return markers - {"deep"} if "full" in markers else markers
+
+
+def _cpu_seconds() -> float:
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
