@@ -41,6 +41,13 @@ class ReportError(HearsayError):
     """The report could not be written.  The verdict of the run stands nevertheless."""
 
 
+class ProbeCrashed(Exception):
+    """A probe of what this machine allows has failed, and not because the machine refused.
+
+    This is no ``HearsayError``, so that it is reported as our bug, with its traceback.
+    """
+
+
 class BadField(ValueError):
     """A field of a fault, a trigger or a condition has an impossible value."""
 

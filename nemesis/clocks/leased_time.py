@@ -25,6 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hearsay.base.errors import ProbeCrashed
 from hearsay.base.units import MS, SECOND
 from hearsay.base.wall_clock import clock_offset_ns, monotonic_ns
 from hearsay.nemesis.clocks.deviation import Deviation
@@ -166,14 +167,20 @@ def vdso_unsupported_reason() -> str | None:
     try:
         offset = _plan_own_patch(CLOCKS)[0].offset + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
-            os.pwrite(memory.fileno(), os.pread(memory.fileno(), 1, offset), offset)
+            first_byte = os.pread(memory.fileno(), 1, offset)
+            try:
+                os.pwrite(memory.fileno(), first_byte, offset)
+            except OSError as error:
+                return (
+                    f"this kernel lets nobody write to the vDSO ({error.strerror}); it may need"
+                    " the boot option proc_mem.force_override=always"
+                )
     except UnknownLayout as error:
         return f"this kernel's vDSO {error}"
+    except PermissionError as error:
+        return f"this machine does not let a process open its own memory ({error})"
     except OSError as error:
-        return (
-            f"this kernel lets nobody write to the vDSO ({error.strerror}); it may need the boot"
-            " option proc_mem.force_override=always"
-        )
+        raise ProbeCrashed(f"the trial of the vDSO failed: {error}") from error
     return probe.unsupported_reason()
 
 

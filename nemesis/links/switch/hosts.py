@@ -9,6 +9,7 @@ whatever the switch drops.
 from __future__ import annotations
 
 import asyncio
+import errno
 import itertools
 import os
 import random
@@ -21,6 +22,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Final
 
+from hearsay.base.errors import ProbeCrashed
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.switch.switch import Port, Switch, open_packet_socket
@@ -49,6 +51,12 @@ _SYSCTLS: Final = {
     "ipv6/conf/default/disable_ipv6": 1,  # The switch carries only IPv4.
 }
 """What is set under /proc/sys/net on each host, if the kernel has it."""
+_NAMESPACE_KINDS: Final = ("ipc", "mnt", "net", "pid", "user", "uts")
+_REFUSALS: Final = (
+    *(errno.EPERM, errno.EACCES, errno.EROFS),  # A sandbox forbids something.
+    *(errno.ENOSPC, errno.EUSERS),  # The limit on namespaces is reached, or is zero.
+    *(errno.ENOSYS, errno.EOPNOTSUPP, errno.EAFNOSUPPORT),  # The kernel lacks a part, such as veth.
+)
 
 
 class HostNetwork:
@@ -116,7 +124,11 @@ class HostNetwork:
 
 @cache
 def hosts_unsupported_reason() -> str | None:
-    """Try to make hosts; return why this machine does not allow it, with the remedies."""
+    """Try to make hosts; return why this machine does not allow it, with the remedies.
+
+    Raises:
+        ProbeCrashed: A system call failed with an error that is no refusal.
+    """
     if sys.platform != "linux":
         return "hosts need Linux"
 
@@ -126,6 +138,10 @@ def hosts_unsupported_reason() -> str | None:
     try:
         call_in_namespaces(lambda _: run_in_host_loop(attempt()))
     except OSError as error:
+        # A kernel that lacks a kind of namespace answers EINVAL, as any does to a wrong argument.
+        has_namespaces = all(Path("/proc/self/ns", kind).exists() for kind in _NAMESPACE_KINDS)
+        if has_namespaces and error.errno not in _REFUSALS:
+            raise ProbeCrashed(f"the trial of hosts failed: {error}") from error
         return (
             f"this machine does not let Hearsay make network namespaces ({error}); use --network"
             " proxies, or run as root; on Ubuntu, allow them with 'sysctl"
