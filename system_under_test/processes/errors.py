@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from hearsay.histories.cluster.log_lines import fatal_line, message_of
-
 
 class ChildExitCode(IntEnum):
     """The exit code of a process of ours."""
@@ -35,6 +33,9 @@ class ProcessFailed(LiveError):
         self.last_log_lines = last_log_lines
 
     def __str__(self) -> str:
+        # Imported late, because it loads msgspec, and each start of a node imports this module.
+        from hearsay.histories.cluster.log_lines import fatal_line, message_of  # noqa: PLC0415
+
         lines = (fatal_line(self.last_log_lines), *self.last_log_lines[-1:])
         output = "; ".join(dict.fromkeys(filter(None, (message_of(it).strip() for it in lines))))
         return f"{self.problem}; its output says: {output}" if output else self.problem
