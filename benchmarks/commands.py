@@ -124,11 +124,11 @@ def isolation(folder: Path, scale: float) -> Iterator[Metric]:
 
 
 def clone(folder: Path, scale: float) -> Iterator[Metric]:
-    """Measure README's main job on the last commit, without the caches of pip and numba."""
+    """Measure README's main job on the last commit, without the caches of pip, uv and numba."""
     require("git", package="git")
     execute("git", "clone", "--quiet", ROOT, folder / "clone")
     environment = {name: text for name, text in os.environ.items() if name != "NUMBA_CACHE_DIR"}
-    environment["PIP_NO_CACHE_DIR"] = "1"
+    environment |= {"PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1"}
     setup, job = (
         execute(*command, cwd=folder / "clone", environment=environment).seconds
         for command in (["./setup"], [".venv/bin/hearsay", "run", "--time", 30 * scale])
