@@ -17,7 +17,7 @@ import nox
 
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import fresh_seed
-from hearsay.machine.kernel import TOOLS, NoSource, build_kernel
+from hearsay.machine.kernel import TOOLS, build_kernel
 from hearsay.runs.system_table import SYSTEMS
 
 nox.options.sessions = ["lint", "tests"]
@@ -30,34 +30,33 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
-WAITING = ("-n", str(cpu_count() * 3 // 2))
+WAITING = ("-n", str(cpu_count() * 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 COMPILE = (PYTHON, "-m", "hearsay.precompile")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 LINT_IMPORTS = str(Path(PYTHON).parent / "lint-imports")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
+SMALL_HISTORIES = "tests/checker/linearizability/test_many_small_histories.py"
+EVERY_WORKLOAD = "tests/hearsay/test_every_workload.py"
 PROPERTIES = (
     "tests/nemesis",
     "tests/histories",
     "tests/hearsay/lab/simulated",
     "tests/system_under_test/gossip_raft/core",
     "tests/workloads",
-    "tests/hearsay/test_every_workload.py",
+    EVERY_WORKLOAD,
 )
 """The tests, most of them property-based, that the session ``soak`` runs with new examples."""
-RANDOMIZED = ("-m", "hypothesis and not live")
+QUICK_OR_DEEP = "(deep or not deep)"
+"""Part of a selection with ``-m``: pytest leaves the deep tests out unless that names them."""
+RANDOMIZED = ("-m", f"hypothesis and not live and {QUICK_OR_DEEP}")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
 SOAK: dict[str, list[tuple[str, ...]]] = {
     "properties": [(*PYTEST, *RANDOMIZED, "--histories", "1000", *PROPERTIES)],
     # Compare every model's checker with brute force; then no run of a correct cluster may fail.
     "definition": [
-        (
-            *PYTEST,
-            "--histories",
-            "100000",
-            "tests/checker/linearizability/test_many_small_histories.py",
-        ),
-        (*PYTEST, "--histories", "4000", "-rP", "tests/hearsay/test_every_workload.py"),
+        (*PYTEST, *RANDOMIZED, "--histories", "100000", SMALL_HISTORIES),
+        (*PYTEST, *RANDOMIZED, "--histories", "4000", "-rP", EVERY_WORKLOAD),
     ],
     "differential": [(PYTHON, "-m", "tests.checker.transactions.differential")],
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
@@ -67,6 +66,8 @@ TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
 DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
 """Further packages for the slow tests: of images, and of the client in JavaScript."""
+FULL_PACKAGES = ("etcd-server", "graphviz")
+"""Further packages for the tests with the marker ``full``."""
 TYPED = ("hearsay", "benchmarks", "examples")
 
 
@@ -136,37 +137,54 @@ def _campaign(session: nox.Session) -> None:
 
 @nox.session
 def tests(session: nox.Session) -> None:
-    """Run the tests that every change must pass; arguments go to pytest."""
-    # While pip keeps one core busy, the other compiles what the tests use most.
-    with subprocess.Popen([*COMPILE, "cas-register"]):  # noqa: S603  A fixed command.
-        _pip_install(session, "test")
-        _apt_install(session, *TEST_PACKAGES)
-        session.run(*PYTEST, *WAITING, *session.posargs)
+    """Run the quick tests, which every change must pass (3 min); arguments go to pytest."""
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES)
+    session.run(*PYTEST, *session.posargs)
 
 
 @nox.session
 def deep(session: nox.Session) -> None:
-    """Run the tests that take long, and property tests with more examples and on other paths."""
+    """Run the slow tests, which CI runs after each push; arguments go to pytest."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
     # With nothing in the cache, most tests would only interpret their JIT functions.
     session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
+
+
+@nox.session
+def full(session: nox.Session) -> None:
+    """Run lint, every tier of tests, and the other sessions that test Hearsay itself."""
+    strict = ("--strict-skips", *session.posargs)
+    session.notify("lint")
+    for name in ("tests", "deep", "thorough", "deterministic", "browser", "portable"):
+        session.notify(name, strict)
+    session.notify("docs", ())
+
+
+@nox.session
+def thorough(session: nox.Session) -> None:
+    """Run the tests with the marker ``full``, and the randomized ones with more examples."""
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *FULL_PACKAGES)
+    session.run(*COMPILE)
+    session.run(*PYTEST, *WAITING, "-m", "full", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *RANDOMIZED, "--histories", "150", *session.posargs, env=profile)
     for side in ("low", "high"):
-        session.run(*PYTEST, *RANDOMIZED, "--thresholds", side, "tests/checker", "tests/histories")
+        paths = ("tests/checker", "tests/histories")
+        session.run(*PYTEST, *RANDOMIZED, "--thresholds", side, *paths, *session.posargs)
 
 
 @nox.session
 def deterministic(session: nox.Session) -> None:
     """Build the kernel of deterministic runs unless it is there, and test them."""
+    if os.uname().machine != "x86_64":
+        session.skip("deterministic runs exist only for x86-64")
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *TOOLS.values())
-    try:
-        build_kernel(None, lambda *_: None)
-    except NoSource as error:
-        session.skip(str(error))
+    build_kernel(None, lambda *_: None)
     session.run(
         *PYTEST, "-m", "deterministic", "tests/hearsay/machine", "tests/docs", *session.posargs
     )
@@ -178,10 +196,9 @@ def browser(session: nox.Session) -> None:
     _pip_install(session, "browser")
     if not any(map(shutil.which, CHROMIUM)):
         _apt_install(session, "chromium")
-    if shutil.which("npm"):
-        session.run(PYTHON, "-m", "tests.hearsay.report.bundle", "--check")
-    else:
-        session.log("npm is missing: not checking that report.js is up to date with its sources")
+    if not shutil.which("npm"):
+        _apt_install(session, "npm")
+    session.run(PYTHON, "-m", "tests.hearsay.report.bundle", "--check")
     session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/hearsay", *session.posargs)
 
 
@@ -209,15 +226,19 @@ def portable(session: nox.Session) -> None:
     _pip_install(session, "release")
     can_fetch = any(map(shutil.which, ("micromamba", "uv")))
     _apt_install(session, "git", "postgresql", *(() if can_fetch else ("python3-venv",)))
-    session.run(PYTHON, "-m", "tests.portable")
+    session.run(PYTHON, "-m", "tests.portable", *session.posargs)
 
 
 def _pip_install(session: nox.Session, group: str, *others: str) -> None:
     """Install a dependency group of pyproject.toml and ``others``, as in requirements.lock."""
     wanted = nox.project.dependency_groups(nox.project.load_toml("pyproject.toml"), group)
-    # Making bytecode of all modules would take most of the time, and few of them are ever imported.
-    options = ("-q", "--disable-pip-version-check", "--no-compile", "-c", "requirements.lock")
-    session.run(PYTHON, "-m", "pip", "install", *options, *wanted, *others, log=False)
+    arguments = ("-q", "-c", "requirements.lock", *wanted, *others)
+    uv = (PYTHON, "-m", "uv", "pip", "install", "--python", PYTHON, *arguments)
+    # uv does not read pip's configuration, so it fails behind a mirror that only pip knows.
+    if subprocess.run(uv, capture_output=True, check=False).returncode:  # noqa: S603  Our own arguments.
+        # Making bytecode would take most of the time, and few of the modules are ever imported.
+        options = ("--disable-pip-version-check", "--no-compile")
+        session.run(PYTHON, "-m", "pip", "install", *options, *arguments, log=False)
 
 
 def _apt_install(session: nox.Session, *packages: str) -> None:

@@ -191,6 +191,8 @@ def _try_containerfile(user: UnprivilegedUser, python: Path, source: Path, wheel
 def _lint_workflows(folder: Path, *repositories: Path) -> None:
     """Check workflows with actionlint, and their scripts with shellcheck; both from conda-forge."""
     if not shutil.which("micromamba"):
+        if "--strict-skips" in sys.argv:
+            sys.exit("micromamba is missing, so actionlint cannot check the workflows; install it")
         print("micromamba is missing: not checking the workflows with actionlint", flush=True)
         return
     tools = folder / "actionlint"

@@ -14,6 +14,7 @@ from hearsay.system_under_test.processes.linux import pidfd_open
 
 ROOT = Path(__file__).parents[1]
 TIMEOUT_S = 120
+_POLL_INTERVAL_S = 0.002
 
 
 def python(*arguments: str | Path, cwd: Path = ROOT, **variables: str) -> str:
@@ -42,6 +43,7 @@ def eventually(holds: Callable[[], bool]) -> None:
     over = deadline_after(TIMEOUT_S)
     while not holds():
         assert not over(), f"the condition is still false after {TIMEOUT_S} s"
+        select.select([], [], [], _POLL_INTERVAL_S)  # Leave the core to the process that we await.
 
 
 def wait_until_dead(*pids: int) -> None:

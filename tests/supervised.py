@@ -9,12 +9,10 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import pytest
-
-from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import ROOT
+from tests.skips import require_supervisor
 
 _PROGRAM = """
 import ctypes, errno, mmap, os, subprocess, sys, threading
@@ -30,11 +28,6 @@ for line in sys.stdin:
     except OSError as error:
         print(errno.errorcode[error.errno], flush=True)
 """
-
-
-def require_supervisor() -> None:
-    if (reason := probe.unsupported_reason()) is not None:
-        pytest.skip(reason)
 
 
 @dataclass(frozen=True, slots=True)

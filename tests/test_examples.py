@@ -23,6 +23,7 @@ def marks(path: Path) -> list[pytest.MarkDecorator]:
     return [pytest.mark.live] if path.stem == "run" else [pytest.mark.live, pytest.mark.deep]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "example", [pytest.param(path, id=path.stem, marks=marks(path)) for path in EXAMPLES]
 )

@@ -9,7 +9,7 @@ from tests.processes import eventually
 
 
 def test_eventually_asks_until_the_condition_holds() -> None:
-    answers = iter([*[False] * 1_000, True, False])
+    answers = iter([*[False] * 10, True, False])
     eventually(lambda: next(answers))
     assert list(answers) == [False]
 

@@ -92,6 +92,26 @@ jobs:
           retention-days: 30
 
   # The lines above are what `hearsay init --ci` writes; only Hearsay needs the jobs below.
+  full:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    # Only Debian's apt fetches the source of the kernel. Only in a privileged container may nodes
+    # have hosts of their own.
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - run: apt-get update -q && apt-get install -q -y bzip2 ca-certificates curl git procps python3-venv
+      - run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: ./setup
+      - run: .venv/bin/nox -s full
+
   properties:
     runs-on: ubuntu-latest
     timeout-minutes: 90

@@ -43,10 +43,6 @@ _KEYRING: Final = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 _SOURCE_HINT: Final = "download a release from kernel.org, and give it as --source ARCHIVE"
 
 
-class NoSource(EnvironmentFailure):
-    """Linux's source was not given, and cannot be fetched."""
-
-
 class _Hook(msgspec.Struct, frozen=True):
     file: str
     find: str
@@ -106,7 +102,7 @@ def build_kernel(source: Path | None, progress: Progress) -> Path:
 
     Raises:
         BadInput: ``source`` is no archive of a Linux to which our hooks apply.
-        EnvironmentFailure: A tool is missing or has failed, or ``NoSource``.
+        EnvironmentFailure: A tool is missing or has failed, or the source cannot be fetched.
     """
     kernel = kernel_path()
     if source is None and kernel.is_file():
@@ -205,7 +201,7 @@ def _fetch_debian_source(folder: Path, progress: Progress) -> Path:
     apt keeps its lists in ``folder``, so it needs no root; it checks the signatures as ever.
     """
     if not shutil.which("apt-get") or not _KEYRING.is_file():
-        raise NoSource(f"only Debian's apt can fetch the source of Linux; {_SOURCE_HINT}")
+        raise EnvironmentFailure(f"only Debian's apt can fetch the source of Linux; {_SOURCE_HINT}")
     progress("fetching the source of Linux", None)
     (folder / "lists" / "partial").mkdir(parents=True)
     (folder / "apt.conf").write_text(
@@ -229,7 +225,9 @@ def _fetch_debian_source(folder: Path, progress: Progress) -> Path:
             continue
         _run("dpkg-deb", "-x", next(folder.glob("*.deb")), folder)
         return next(folder.glob("usr/src/linux-source-*.tar.*"))
-    raise NoSource(f"cannot fetch the source of Linux from {_SUITE}: {problem}; {_SOURCE_HINT}")
+    raise EnvironmentFailure(
+        f"cannot fetch the source of Linux from {_SUITE}: {problem}; {_SOURCE_HINT}"
+    )
 
 
 def _mirrors() -> list[str]:

@@ -10,10 +10,10 @@ from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from tests.sampling import deep_after
 
 
-@pytest.mark.parametrize("seed", deep_after(1, range(3)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(3))
 def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
     plan = sample_plan(seed, {"nodes": 3, "time_s": 6.0})
     run, polls = polled(plan)
@@ -21,7 +21,7 @@ def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
     assert run.events == simulate(plan).events
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_every_level_finds_a_deposed_leader_that_goes_on_leading() -> None:
     plans = (
         plan_for_mutant(seed, CATALOGUE["heartbeat-skips-role"], guided=True) for seed in range(2)

@@ -83,6 +83,7 @@ def test_values_that_are_written_again_do_not_pass_for_seen_again(then: str, sym
     assert symptoms("cas-register", *filter(None, steps)) == {symptom}
 
 
+@pytest.mark.deep
 def test_the_first_flaw_of_a_key_does_not_hide_a_value_from_nowhere() -> None:
     calls = (*buggy("stale-read", 0), "read k19 -> -1")
     assert symptoms("cas-register", *calls) == {"stale-read", "value-from-nowhere"}

@@ -28,6 +28,7 @@ def test_the_page_is_current(golden: GoldenFiles, page: Path) -> None:
     golden.check(page, pages_of(RECORD)[page])
 
 
+@pytest.mark.deep
 def test_each_command_of_the_track_record_runs_one_finding_and_its_control() -> None:
     names = re.findall(r"\| `nox -s databases -- (\S+)`", PAGE.read_text(encoding="utf-8"))
     assert sorted(names) == sorted(finding.name for finding in RECORD.finding)

@@ -85,7 +85,7 @@ def parse(arguments: Sequence[str], *, values: bool) -> None:
 
 def marked(page: Path) -> Any:
     needs_kernel = page.stem == "deterministic"
-    return pytest.param(page, marks=pytest.mark.deterministic if needs_kernel else pytest.mark.deep)
+    return pytest.param(page, marks=pytest.mark.deterministic if needs_kernel else pytest.mark.full)
 
 
 @pytest.mark.live

@@ -26,6 +26,7 @@ def test_the_overview_leads_to_a_page_with_the_source_of_each_system(system: str
     assert f"/databases/{system}.py)" in (PAGES / page).read_text(encoding="utf-8")
 
 
+@pytest.mark.deep
 def test_the_page_of_etcd_quotes_its_recorded_run() -> None:
     page = " ".join((PAGES / "etcd.md").read_text(encoding="utf-8").split())
     done = hearsay_here("check", PAGES / "histories" / "etcd.jsonl.gz")

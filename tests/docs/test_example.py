@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import runpy
 
+import pytest
+
 from tests.processes import ROOT
 
 
+@pytest.mark.deep
 def test_the_picture_leads_to_the_report_of_a_failing_run() -> None:
     hook = runpy.run_path(str(ROOT / "docs" / "hooks" / "example.py"))
     assert '<span class="badge">INVALID</span>' in hook["example_report"]()

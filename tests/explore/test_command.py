@@ -14,6 +14,7 @@ TINY = ExploreOptions(
 )
 
 
+@pytest.mark.deep
 def test_correct_nodes_are_valid_if_the_search_is_complete(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

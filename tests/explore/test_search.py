@@ -13,6 +13,7 @@ def explored(scope: Scope, *, states_max: int = 100_000) -> Explored:
     return Search(scope).run(lambda states: states >= states_max, lambda _: None)
 
 
+@pytest.mark.deep
 def test_correct_nodes_break_no_rule() -> None:
     result = explored(Scope(nodes=3, entries=1, terms=1))
     assert result.complete
@@ -20,7 +21,7 @@ def test_correct_nodes_break_no_rule() -> None:
     assert result.states > 100
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("bug", "steps", "rule"),
     [
@@ -41,11 +42,13 @@ def test_a_bug_is_found_with_the_fewest_steps(bug: str, steps: int, rule: str) -
     assert rule in stage.check()
 
 
+@pytest.mark.deep
 def test_without_crashes_nothing_is_lost() -> None:
     scope = Scope(nodes=3, entries=0, terms=1, crashes=False, mutant=CATALOGUE["nothing-on-disk"])
     assert explored(scope).complete
 
 
+@pytest.mark.deep
 def test_a_budget_ends_the_search_after_whole_steps() -> None:
     result = explored(Scope(nodes=3, entries=2, terms=3), states_max=50)
     assert not result.complete

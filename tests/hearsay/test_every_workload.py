@@ -20,7 +20,7 @@ from tests.hearsay.memory_cluster import (
     draw_run,
     run_in_memory,
 )
-from tests.sampling import deep_after
+from tests.tiers import deep_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
 """The checkers that every run has; ignored here, as they need more calls than a short run makes."""
@@ -44,6 +44,7 @@ def test_a_correct_cluster_is_checked_valid(workload: str) -> None:
     assert isinstance(combine(checked_in_memory(long_run(workload), Behaviour()).values()), Valid)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_no_correct_cluster_is_ever_blamed(workload: str, histories: int) -> None:
     undecided = 0

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from hearsay import check
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.exit_codes import ExitCode
@@ -37,6 +39,7 @@ def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> SimulationResult:
     return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=3)))
 
 
+@pytest.mark.cpu_allowance(2)
 def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:
     simulated = broken_by(NEVER)
     verdicts = simulated.verdicts(Budget())
@@ -52,12 +55,14 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     assert as_file is ExitCode.INCONCLUSIVE
 
 
+@pytest.mark.cpu_allowance(1)
 def test_one_fault_that_took_effect_is_enough() -> None:
     verdict = broken_by(NEVER, Kill(Leader())).verdicts(Budget())["faults"]
     assert isinstance(verdict, Valid)
     assert verdict.observed.used == 1
 
 
+@pytest.mark.deep
 def test_fault_that_holds_until_the_end_reports_its_effect_when_all_is_healed() -> None:
     simulated = broken_by(Isolate(Leader()), lasts_ns=4 * SECOND)
     (ended,) = (event for event in simulated.events if isinstance(event, FaultEnded))
@@ -65,5 +70,6 @@ def test_fault_that_holds_until_the_end_reports_its_effect_when_all_is_healed() 
     assert ended.evidence.startswith("dropped ")
 
 
+@pytest.mark.deep
 def test_a_run_that_planned_no_fault_is_not_checked_by_it() -> None:
     assert "faults" not in broken_by().verdicts(Budget())

@@ -46,6 +46,7 @@ def _wheel_of(source: Path, folder: Path) -> Path:
     return wheel
 
 
+@pytest.mark.deep
 def test_a_checkout_without_links_cannot_be_installed_as_editable(tmp_path: Path) -> None:
     (tmp_path / "hearsay").mkdir()
     links = [path for path in (ROOT / "hearsay").iterdir() if path.is_symlink()]
@@ -110,7 +111,7 @@ def run(site: Path, tmp_path: Path) -> Run:
     return run_here
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_zip_archive_gives_the_same_files_as_a_checkout(site: Path, tmp_path: Path) -> None:
     source = shutil.copytree(ROOT, tmp_path / "source", symlinks=True, ignore=GENERATED)
     for link in [path for path in (source / "hearsay").iterdir() if path.is_symlink()]:
@@ -123,7 +124,7 @@ def test_a_zip_archive_gives_the_same_files_as_a_checkout(site: Path, tmp_path: 
         assert sorted(built.namelist()) == sorted(expected.namelist())
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_path: Path) -> None:
     assert "/site/hearsay/" in run("-c", "import hearsay; print(hearsay.__file__)").stdout
     hunted = run("-c", COMMAND, "simulate", "--seeds", "1", "--bug", "votes-twice", "--store", "s")

@@ -24,7 +24,7 @@ from hearsay.system_under_test.processes import linux
 from tests.checker.verdicts import valid
 from tests.commands import hearsay_here
 from tests.hearsay.runs.test_index import INVALID, stored
-from tests.system_under_test.hosts.allowed import require_hosts
+from tests.skips import require_hosts
 
 
 def contents(folder: Path) -> dict[Path, bytes]:
@@ -155,6 +155,7 @@ def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Pat
     call_in_namespaces(harm)
 
 
+@pytest.mark.deep
 def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:
     (tmp_path / "history.txt").write_text("0: write x 1 [0, 1]\n")
     (foreign := tmp_path / "history.csv").write_text("precious")

@@ -21,7 +21,6 @@ from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.errors import HistoryError
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.sampling import deep_after
 
 pytestmark = pytest.mark.deep
 
@@ -100,7 +99,7 @@ def code_of(path: Path, requested: CheckOptions) -> ExitCode:
 
 @pytest.mark.parametrize(
     "requested",
-    deep_after(len(MODELS), CHECK_OPTIONS),
+    CHECK_OPTIONS,
     ids=lambda requested: (
         f"{requested.model or requested.workload}-{''.join(requested.consistency_models)}"
     ),

@@ -122,7 +122,7 @@ def kept(suite: pytest.Pytester) -> list[str]:
     return [f"{run.workload} {run.verdict}" for run in search_runs(suite.path / "runs")]
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pytester) -> None:
     suite.makepyfile(SIMULATED)
     # Only this test runs the plugin under xdist.
@@ -174,6 +174,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     assert (suite.path / "kept" / "latest-failed" / "run.json").is_file()
 
 
+@pytest.mark.cpu_allowance(6)
 def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
         import pytest
@@ -265,7 +266,7 @@ def test_a_plain_assert_shows_the_whole_evidence_of_its_own_verdict(suite: pytes
     assert f"{ROOT}/hearsay" not in done.stdout.str().replace("hearsay/__init__.py", "")
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_seeds_are_fresh_and_printed_unless_they_are_fixed(suite: pytest.Pytester) -> None:
     suite.makeini("[pytest]")
     suite.makepyfile("""
@@ -309,6 +310,7 @@ def test_a_marked_test_that_makes_no_run_fails(suite: pytest.Pytester) -> None:
     assert "this test made no run" in done.stdout.str()
 
 
+@pytest.mark.deep
 def test_whoever_does_not_use_it_pays_next_to_nothing(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
         import sys

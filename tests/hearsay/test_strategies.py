@@ -55,6 +55,7 @@ def test_a_planted_bug_is_found_and_shrunk_to_one_kill(tmp_path: Path) -> None:
     assert hearsay.run(schedule=smallest, **options)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("system", "nodes"), [("gossip-raft", 5), (OWN_SYSTEM, 1)])
 @given(data=st.data())
 def test_a_schedule_fits_its_system_and_ends_before_the_run(
@@ -66,6 +67,7 @@ def test_a_schedule_fits_its_system_and_ends_before_the_run(
     assert schedule.steps[-1].at_ns < 20e9
 
 
+@pytest.mark.deep
 def test_a_system_gets_its_own_faults_and_only_the_kinds_that_were_named() -> None:
     def kinds_in(schedule: Schedule) -> set[str]:
         kinds = {kind_of(step.fault) for step in schedule.fault_steps}

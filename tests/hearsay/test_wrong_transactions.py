@@ -8,21 +8,18 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
-from tests.sampling import deep_after
 
 pytestmark = pytest.mark.deep
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("bug", "names"),
-    deep_after(
-        1,
-        [
-            ("read-skew", {"G-single"}),
-            ("read-committed", {"lost-update", "write-skew"}),
-            ("append-lost-in-batch", {"incompatible-order"}),
-        ],
-    ),
+    [
+        ("read-skew", {"G-single"}),
+        ("read-committed", {"lost-update", "write-skew"}),
+        ("append-lost-in-batch", {"incompatible-order"}),
+    ],
 )
 def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
     found: set[str] = set()

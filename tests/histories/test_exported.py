@@ -23,7 +23,6 @@ from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.sampling import deep_after
 
 
 def run_of(name: str) -> list[Event]:
@@ -45,7 +44,8 @@ def checked(path: Path) -> tuple[ParsedHistory, Verdict]:
     return reading, combine(run_checker(each, reading.history, Budget()) for each in spec.checkers)
 
 
-@pytest.mark.parametrize("name", deep_after(8, sorted(WORKLOADS)))
+@pytest.mark.deep
+@pytest.mark.parametrize("name", sorted(WORKLOADS))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
     (again, verdict), run = checked(edn), read_history(journal, WORKLOADS[name].codec).history
@@ -72,6 +72,7 @@ def corrupted(events: list[Event], how: str) -> list[Event]:
     return events
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("name", "how"),
     [("register", "nil"), ("cas-register", "number"), ("counter", "number"), ("bank", "number"),
@@ -103,6 +104,7 @@ def test_the_export_says_that_it_cuts_a_session(
     assert "1 call of unknown outcome a new process" in capsys.readouterr().err
 
 
+@pytest.mark.deep
 def test_an_edited_entry_counts_and_a_broken_one_is_placed(tmp_path: Path) -> None:
     _, edn = exported(run_of("register"), tmp_path)
     text = edn.read_text()

@@ -53,7 +53,6 @@ def test_malformed_line_is_named(tmp_path: Path) -> None:
         list(read_messages(path))
 
 
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
 def test_full_disk_is_reported_at_the_end() -> None:
     with pytest.raises(UnwritableHistory, match="No space"):
         record(Path("/dev/full"), 3)

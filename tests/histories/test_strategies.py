@@ -22,6 +22,7 @@ MODEL = CasRegister()
 REGISTER = calls("register", st.just("k0"))
 
 
+@pytest.mark.deep
 @given(histories())
 def test_any_history_can_be_printed_and_read_again(history: History) -> None:
     assert parse_history(print_history(history)) == history
@@ -33,6 +34,7 @@ def test_a_history_that_is_right_by_construction_is_linearizable(history: Histor
         assert is_linearizable(part.ops, MODEL)
 
 
+@pytest.mark.deep
 @pytest.mark.hypothesis
 def test_a_history_that_is_not_is_found_and_shrinks_to_one_read() -> None:
     wrong = find(

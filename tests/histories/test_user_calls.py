@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from pyarrow import parquet
 
 from hearsay import Model, check
 from hearsay.base.units import Nanos
@@ -333,6 +334,7 @@ def test_only_a_text_key_gets_the_prefix() -> None:
     assert [with_prefix(call, "p/") for call in calls] == [Tag("p/k", "v"), *calls[1:]]
 
 
+@pytest.mark.deep
 def test_a_frame_has_typed_columns_for_the_fields_of_all_calls() -> None:
     frame = MIXED.to_frame()
     assert frame.query("f == 'rename' and outcome == 'ok'").new.tolist() == ["b"]
@@ -350,8 +352,8 @@ def test_a_frame_without_pandas_says_how_to_install_it(monkeypatch: pytest.Monke
         MIXED.to_frame()
 
 
+@pytest.mark.deep
 def test_csv_and_parquet_have_the_columns_of_the_frame(tmp_path: Path) -> None:
-    parquet = pytest.importorskip("pyarrow.parquet")
     write_csv(MIXED, text := io.StringIO())
     write_parquet(MIXED, tmp_path / "ops.parquet")
     for rows in (

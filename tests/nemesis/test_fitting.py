@@ -61,6 +61,7 @@ def test_the_step_that_does_not_fit_is_named() -> None:
     check_against_cluster(paused, node_names(10))
 
 
+@pytest.mark.deep
 @given(
     st.integers(2, 6).flatmap(lambda count: st.tuples(st.just(count), faults(node_names(count))))
 )

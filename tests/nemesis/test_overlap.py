@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,
 )
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 from tests.system_under_test.gossip_raft.watched import done
 from tests.system_under_test.nodes.test_recovery import LISTENS, Recovering
 
@@ -72,6 +72,7 @@ async def play(steps: Sequence[Step], parts: Controls, is_paused: Callable[[Node
     assert all(map(parts.nodes.is_up, parts.names))
 
 
+@pytest.mark.deep
 @given(STEPS)
 @example(SLOW_THEN_KILL)
 @example([RemoveNode(N1), RemoveNode(N1), 0])

@@ -8,7 +8,7 @@ import pytest
 
 from tests.commands import hearsay
 from tests.processes import ROOT
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 

@@ -29,6 +29,7 @@ from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
 from tests.fake_system import node_names
+from tests.skips import require_clock_faults, require_supervisor
 from tests.system_under_test.test_definition import Base, method, system
 
 THREE = node_names(3)
@@ -70,6 +71,7 @@ def faults(made: System, kind: str) -> set[str]:
 def test_a_kind_keeps_the_variants_that_are_possible(
     methods: str, kind: str, expected: str
 ) -> None:
+    require_supervisor()
     assert faults(system(**dict.fromkeys(methods.split(), method)), kind) == set(expected.split())
 
 
@@ -79,6 +81,7 @@ def test_a_missing_method_is_named() -> None:
 
 
 def test_faults_that_change_how_a_program_runs_come_only_by_name() -> None:
+    require_supervisor()
     made = system(command=method, files=Files(durable=("*.log",)))
     assert faults(made, "power") == {"power"}
     assert "power" not in faults(made, "kill:all")
@@ -167,6 +170,7 @@ def test_a_wrong_fault_is_refused_with_its_line(name: str, target: str, message:
 
 
 def test_the_built_in_cluster_earns_every_stock_fault_but_upgrades() -> None:
+    require_clock_faults()
     catalogue = catalogue_of(load_system(BUILT_IN))
     stock = SIMULATED_FAULTS.kinds.keys() - with_variants("upgrade")
     assert catalogue.supported().keys() == {*stock, "clock-failover"}
@@ -228,6 +232,7 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
 
 
 def test_all_damages_only_a_system_that_tolerates_it() -> None:
+    require_supervisor()
     intolerant, tolerant = (
         system(command=method),
         system(command=method, files=Files(tolerates_damage=True)),

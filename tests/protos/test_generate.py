@@ -11,6 +11,7 @@ def test_generated_modules_are_what_the_proto_files_say() -> None:
     assert generate.stale_files() == []
 
 
+@pytest.mark.deep
 def test_an_edited_generated_module_is_named(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

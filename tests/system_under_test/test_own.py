@@ -76,6 +76,7 @@ def system_in(folder: Path, server: str) -> Path:
     return folder / "system.py"
 
 
+@pytest.mark.cpu_allowance(7)
 @pytest.mark.live
 def test_the_lost_writes_of_the_worked_example_are_found_and_explained(tmp_path: Path) -> None:
     run = ("run", "--system", STORE / "system.py", "--nodes", "1", *schedule_in(tmp_path, KILLS))
@@ -112,6 +113,7 @@ def test_the_fixed_example_is_valid_and_what_a_dead_node_is_asked_has_failed(
     assert any("no connection" in str(op.outcome) for op in refused)
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Path) -> None:
     system = system_in(tmp_path, "import sys; sys.exit('no database today')")

@@ -6,6 +6,7 @@ import ast
 from collections.abc import Iterable, Mapping
 
 import networkx as nx
+import pytest
 
 from tests.tidy.source_tree import imports, module_name, nodes, python_files
 
@@ -22,6 +23,7 @@ def circles(modules: Mapping[str, Iterable[ast.AST]]) -> list[list[str]]:
     return [sorted(group) for group in nx.strongly_connected_components(graph) if len(group) > 1]
 
 
+@pytest.mark.deep
 def test_modules_import_one_another_in_one_direction() -> None:
     assert circles({module_name(path): nodes(path) for path in python_files()}) == []
 

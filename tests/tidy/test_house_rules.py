@@ -27,6 +27,7 @@ def test_hash_is_called_only_to_define_a_hash() -> None:
     callers = {
         relative(path)
         for path in python_files()
+        if "hash(" in path.read_text(encoding="utf-8")  # Parsing all files takes seconds.
         for node in nodes(path)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "hash"
     }

@@ -37,6 +37,7 @@ def _imported_by(package: str) -> set[str]:
     return {target for path in paths for _, target in imports(nodes(path))}
 
 
+@pytest.mark.deep
 def test_the_contract_on_libraries_lists_every_library_in_use() -> None:
     settings = tomllib.loads((ROOT / "importlinter.toml").read_text())["tool"]["importlinter"]
     (contract,) = (it for it in settings["contracts"] if it.get("id") == "libraries")
@@ -44,12 +45,14 @@ def test_the_contract_on_libraries_lists_every_library_in_use() -> None:
     assert used - FOR_ALL == {"hearsay", *contract["forbidden_modules"]}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("folder", MAY_IMPORT)
 def test_folders_outside_the_package_import_only_what_they_may(folder: str) -> None:
     allowed = (folder, *MAY_IMPORT[folder], *FOR_ALL)
     assert {it for it in _imported_by(folder) if not _under(it, *allowed)} <= {"hearsay"}
 
 
+@pytest.mark.deep
 def test_only_the_table_of_systems_has_import_paths_of_the_built_in_cluster() -> None:
     found = {
         module_name(path)
@@ -61,6 +64,7 @@ def test_only_the_table_of_systems_has_import_paths_of_the_built_in_cluster() ->
     assert found == {TABLE}
 
 
+@pytest.mark.deep
 def test_the_rooms_of_a_package_import_one_another_in_one_direction() -> None:
     # Only subfolders are checked: the modules next to them hold shared code, or combine them.
     houses: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))

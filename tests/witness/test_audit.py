@@ -9,7 +9,7 @@ import pytest
 from hearsay.nemesis.clocks.deadlines import DeadlineHandler
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.links.link_state import LinkState
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 from tests.witness.audit import audit
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]

@@ -34,7 +34,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOpti
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run
-from tests.sampling import deep_after
+from tests.tiers import full_after
 
 pytestmark = pytest.mark.deep
 
@@ -123,14 +123,14 @@ def plan_of(
 KINDS: Final = (*SIMULATED_FAULTS.default_kinds(), *variants_of("calls"))
 PAIRS: Final = [
     pytest.param(
-        workload, kind, marks=[pytest.mark.deep] if position % len(WORKLOADS) != number else []
+        workload, kind, marks=[pytest.mark.full] if position % len(WORKLOADS) != number else []
     )
     for position, kind in enumerate(KINDS)
     for number, workload in enumerate(WORKLOADS)
 ]
 """All (workload, kind of fault) pairs.
 
-By default only one workload runs for each kind; the other pairs need ``pytest -m deep``.
+After a push only one workload runs for each kind; the other pairs need ``pytest -m full``.
 """
 
 
@@ -228,7 +228,7 @@ def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.M
     )
 
 
-@pytest.mark.parametrize("workload", deep_after(3, CONTROLS))
+@pytest.mark.parametrize("workload", full_after(3, CONTROLS))
 def test_that_run_passes_without_the_bug_and_files_get_the_same_verdicts(
     workload: str, tmp_path: Path
 ) -> None:

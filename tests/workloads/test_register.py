@@ -69,6 +69,7 @@ def played(seed: int, calls: int = 1_000, concurrency: int = 8) -> list[Simulate
     return sorted(done, key=lambda one: one.invoked)
 
 
+@pytest.mark.deep
 @given(seed=st.integers(0, 10_000))
 def test_no_value_is_written_twice_to_a_key(seed: int) -> None:
     calls = [one.call for one in played(seed)]
@@ -80,6 +81,7 @@ def test_no_value_is_written_twice_to_a_key(seed: int) -> None:
     assert all(isinstance(value, int) and value > 0 for _, value in written)
 
 
+@pytest.mark.deep
 @given(seed=st.integers(0, 10_000))
 def test_keys_take_turns_and_none_is_crowded(seed: int) -> None:
     done = played(seed)
@@ -136,6 +138,7 @@ def checked(done: list[SimulatedCall]) -> Verdict:
     return combine(checker.check(history, Budget()) for checker in all_checkers(WORKLOAD))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("seed", range(3))
 def test_a_correct_store_is_checked_valid(seed: int) -> None:
     assert isinstance(checked(played(seed)), Valid)

@@ -22,6 +22,7 @@ def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.full
 def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Path) -> None:
     path = tmp_path / "minority-commit.json"
     write_regression(path, msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=()))

@@ -17,6 +17,7 @@ from tests.commands import hearsay_here
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
 
 
+@pytest.mark.deep
 def test_every_bug_is_hunted_live_or_has_a_reason_why_not() -> None:
     reasons = {name: why_not_live(mutant) for name, mutant in CATALOGUE.items()}
     live = [name for name, reason in reasons.items() if reason is None]

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hearsay.lab.shrinking.regression import encode, read_regression
 from hearsay.lab.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
-from tests.sampling import deep_after
+from tests.tiers import deep_after
 from tests.zoo.command import SHRUNK
 
 FILES = tuple(sorted(SHRUNK.glob("*.json")))

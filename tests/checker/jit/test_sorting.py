@@ -45,6 +45,7 @@ def _bad_calls(tree: ast.Module, *, is_jit_module: bool) -> list[tuple[int, str]
     ]
 
 
+@pytest.mark.deep
 def test_no_jit_function_uses_what_is_cached_under_an_ambiguous_name() -> None:
     found = [
         (path.relative_to(ROOT).as_posix(), *bad)

@@ -256,6 +256,7 @@ def test_a_search_that_crashes_proves_nothing_and_hides_nothing(
     assert isinstance(verdict, Invalid)
 
 
+@pytest.mark.deep
 def test_many_keys_and_crashes_of_a_correct_register_raise_no_alarm() -> None:
     rng = random.Random(5)
     shape = Shape(ops=2000, processes=10, keys=20, values=None, unknown=0.05)

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import numba
 import numpy as np
+import pytest
 
 from hearsay.checker.jit.decorators import noalloc_jit
 from hearsay.histories.columns import Int64s
@@ -49,6 +50,7 @@ def code_of(compiled: Callable[[Callable[..., Any]], Any]) -> str:
     return text
 
 
+@pytest.mark.deep
 def test_jit_functions_count_no_references_although_numba_otherwise_would() -> None:
     options: Any = {"_nrt": noalloc_jit(code_of).targetoptions["_nrt"]}  # type: ignore[attr-defined]
     # Compiled anew, because numba does not show the code of cached functions.

@@ -25,6 +25,7 @@ from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
 from tests.ops import print_history
+from tests.tiers import deep_after
 
 SHAPES = (
     Shape(ops=6),
@@ -36,7 +37,8 @@ SHAPES = (
 ERRS = (0.0, 0.15, 0.6)
 
 
-@pytest.mark.parametrize("name", VOCABULARIES)
+@pytest.mark.cpu_allowance(1)
+@pytest.mark.parametrize("name", deep_after(2, VOCABULARIES))
 def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> None:
     vocabulary = VOCABULARIES[name]
     model = vocabulary.model(name)
@@ -111,6 +113,7 @@ def test_a_closed_part_of_a_good_history_is_good(name: str, histories: int) -> N
     assert smaller > histories / 20
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int) -> None:
     # Without look-ahead, both must stop at the first completion that no order explains.

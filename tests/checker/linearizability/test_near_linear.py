@@ -50,6 +50,7 @@ NEAR_LINEAR: Final = [name for name in SUBJECTS if name not in {"counter", "sums
 INITIAL: Final = {"semaphore": 2}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) -> None:
     histories_max = 10 * histories
@@ -136,6 +137,7 @@ def _require_right(
             assert reason
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", sorted(MODELS))
 def test_few_values_and_strange_owners_are_checked_as_by_the_models(
     name: str, histories: int
@@ -165,6 +167,7 @@ def test_values_of_other_types_are_other_elements(name: str) -> None:
     assert isinstance(dispatch(early.columns(), name), PatternCounterexample)
 
 
+@pytest.mark.deep
 def test_one_key_is_checked_like_many() -> None:
     rng = random.Random("one")
     for number in range(40):
@@ -194,6 +197,29 @@ def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: ty
     puts = '0: enqueue q "9": ok [0, 1]\n0: enqueue q "10": ok [2, 3]\n'
     history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
     assert isinstance(dispatch(history.columns(), "priority-queue"), expected)
+
+
+def test_a_text_that_was_written_twice_needs_no_search() -> None:
+    calls = ['write x "a"', 'append x "b"', 'read x -> "ab"', 'append x "c"', 'read x -> "abc"'] * 3
+    lines = [f"0: {call} [{2 * n}, {2 * n + 1}]" for n, call in enumerate(calls)]
+    assert isinstance(dispatch(parse_history("\n".join(lines)).columns(), "kv"), Linearizable)
+
+
+def test_a_wrong_guess_of_the_writer_is_no_violation() -> None:
+    # The read saw the first "a". The second one began in time, but follows the "b".
+    history = parse_history(
+        '0: write x "a" [0, 1]\n0: append x "c" [2, 3]\n1: read x -> "ac" [4, 20]\n'
+        '0: write x "b" [5, 6]\n0: write x "a" [7, 8]'
+    )
+    assert isinstance(dispatch(history.columns(), "kv"), Undecided)
+
+
+def test_one_append_cannot_extend_two_texts() -> None:
+    history = parse_history(
+        '0: write x "a" [0, 9]\n1: write x "b" [0, 9]\n2: append x "c" [0, 9]\n'
+        '3: read x -> "ac" [0, 9]\n4: read x -> "bc" [0, 9]'
+    )
+    assert isinstance(dispatch(history.columns(), "kv"), PatternCounterexample)
 
 
 def test_appends_may_produce_the_initial_text_again() -> None:

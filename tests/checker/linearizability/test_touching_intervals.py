@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.check import check
@@ -62,6 +64,7 @@ def touching_history(rng: random.Random) -> History:
     )
 
 
+@pytest.mark.deep
 def test_both_searches_agree_where_intervals_touch(histories: int) -> None:
     rng = random.Random("touching")
     of_each_sort = [0, 0]

@@ -11,9 +11,9 @@ from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.definitions import violated
 from tests.checker.raft.noise import CHECKED, noisy_cluster
 from tests.checker.raft.scripts import Script, kinds, run_check
-from tests.sampling import deep_after
 
 
+@pytest.mark.deep
 def test_the_monitor_agrees_with_the_quadratic_definitions(depth: int) -> None:
     seen: Counter[str] = Counter()
     for seed in range(2_000 * depth):
@@ -38,7 +38,8 @@ def feed_shuffled(rng: random.Random, nodes: tuple[Script, ...]) -> Verdict:
     return monitor.finish()
 
 
-@pytest.mark.parametrize("seed", deep_after(1, range(3)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(3))
 def test_any_interleaving_of_the_nodes_gives_the_same_verdict(seed: int) -> None:
     rng = random.Random(seed)
     for _ in range(400):

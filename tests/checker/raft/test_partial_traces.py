@@ -16,7 +16,6 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.partial_trace import EVENT_TYPES, PartialEvent, required_fields
 from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.scripts import kinds
-from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 WORDS: Final = {
@@ -173,7 +172,8 @@ def project(
     return projected
 
 
-@pytest.mark.parametrize("seed", deep_after(1, range(4)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(4))
 def test_no_projection_of_a_correct_run_is_invalid(seed: int) -> None:
     faults = ("partition", "crash", "membership", "kill:terminate")
     traces = Campaign(nodes=3, faults=faults, node=COMPACTING if seed % 2 else {}).run(seed).traces

@@ -596,6 +596,7 @@ def _step(rng: random.Random, nodes: dict[str, _Replica], leap_max: int) -> str 
     return None
 
 
+@pytest.mark.deep
 @given(
     seed=st.integers(0, 2**32),
     leap_max=st.sampled_from((1, 1, 9)),

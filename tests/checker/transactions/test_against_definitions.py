@@ -20,6 +20,7 @@ LEVELS = (
 )
 
 
+@pytest.mark.cpu_allowance(6)
 def test_lists_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=True)
     assert counts["serializable: broken"] > 30 * depth
@@ -27,12 +28,14 @@ def test_lists_are_checked_as_brute_force_checks_them(depth: int) -> None:
     assert counts["strict-serializable: holds"] > 90 * depth
 
 
+@pytest.mark.deep
 def test_registers_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 15 * depth for level in ("read-atomic", "serializable"))
     assert counts["strict-serializable: holds"] > 90 * depth
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("lists", [True, False])
 def test_every_level_requested_alone_is_checked_rightly(lists: bool, depth: int) -> None:
     counts = at_every_level(range(8 * depth), lists=lists)
@@ -40,6 +43,7 @@ def test_every_level_requested_alone_is_checked_rightly(lists: bool, depth: int)
     assert counts["consistent-view: Valid"]
 
 
+@pytest.mark.deep
 def test_clocks_show_what_each_transaction_knew(
     monkeypatch: pytest.MonkeyPatch, depth: int
 ) -> None:
@@ -51,6 +55,7 @@ def test_clocks_show_what_each_transaction_knew(
     assert all(counts[f"{level}: holds"] > 120 * depth for level in VISIBILITY), counts
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("lists", [True, False])
 def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: int) -> None:
     counts = with_repeated_values(range(60 * depth), lists=lists)
@@ -59,6 +64,7 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
     assert counts["serializable: kept"] > 15 * depth
 
 
+@pytest.mark.deep
 def test_five_appends_of_one_value_are_distinguished() -> None:
     assert not with_repeated_values(range(1266, 1267), lists=True)["undecided"]
 
@@ -68,6 +74,7 @@ def test_a_read_may_see_an_own_write_that_is_not_the_latest() -> None:
     assert counts["strong-session-read-committed: kept"]
 
 
+@pytest.mark.deep
 def test_every_level_is_checked_as_its_formula_says(depth: int) -> None:
     counts = against_definitions(range(400 * depth))
     assert counts["histories"] > 200 * depth

@@ -57,6 +57,7 @@ def test_reading_from_the_last_writer_is_forbidden_from_read_committed_on() -> N
     assert verdict.anomalies[0].kind == "G1c"
 
 
+@pytest.mark.deep
 def test_serializable_means_that_some_serial_order_ends_in_the_final_state(histories: int) -> None:
     for rng in map(random.Random, range(histories)):
         txns = {n: (rng.choice("xyz"), rng.sample("xyz", rng.randint(1, 2))) for n in range(1, 5)}

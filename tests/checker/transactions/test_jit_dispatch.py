@@ -43,6 +43,7 @@ def test_compiled_and_plain_jit_functions_check_alike(
         )
 
 
+@pytest.mark.deep
 def test_a_small_history_is_checked_without_loading_the_compiler() -> None:
     program = (
         "import sys\n"

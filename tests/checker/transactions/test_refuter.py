@@ -27,6 +27,7 @@ def has_no_order(inferred: Inferred, model: str) -> bool:
     return orders.answer(model) is Solution.NO_ORDER
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("model", ORDER_SPECS)
 def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     counts: Counter[tuple[bool, bool]] = Counter()
@@ -39,6 +40,7 @@ def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     assert counts.keys() == {(True, True), (False, False)}
 
 
+@pytest.mark.deep
 def test_an_anomaly_is_looked_for_among_few_successive_transactions() -> None:
     fine = "".join(f"0: write z {n}    [{2 * n}, {2 * n + 1}]\n" for n in range(200))
     torn = """

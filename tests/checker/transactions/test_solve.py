@@ -49,6 +49,7 @@ def polygraph(history: History, *, sessions: bool, is_snapshot: bool) -> Polygra
     )
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("limit", [0, inf], ids=["deducing", "only learning"])
 def test_hidden_orders_are_checked_as_brute_force_checks_them(
     limit: float, monkeypatch: pytest.MonkeyPatch, depth: int
@@ -69,6 +70,7 @@ def test_hidden_orders_are_checked_as_brute_force_checks_them(
     assert answers[False] >= depth
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_learning_alone_orders_what_is_too_large_to_deduce(is_snapshot: bool) -> None:
     problem = polygraph(hidden(skewed(100, 1.5, 0.5)), sessions=True, is_snapshot=is_snapshot)

@@ -31,7 +31,7 @@ from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
-from tests.sampling import deep_after
+from tests.tiers import deep_after
 from tests.zoo.command import SHRUNK
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
@@ -315,7 +315,7 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
     assert message.endswith("n0 accepted 1 write and n1 accepted 1") == is_split
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     tmp_path: Path, golden: GoldenFiles
 ) -> None:
@@ -335,6 +335,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
 
 
+@pytest.mark.cpu_allowance(3)
 @pytest.mark.parametrize(
     ("bug", "seed", "time_s", "message"),
     deep_after(
@@ -356,6 +357,7 @@ def test_planted_bugs_are_diagnosed(
     assert any(message in anomaly.diagnosis for anomaly in done.overall.anomalies)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("bug", "rule"),
     [("unchecked-pull", RULE_REPORT_MISMATCH), ("first-index-is-none", RULE_SEND_ENTRIES)],

@@ -25,7 +25,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.runs.workload_file import workload_of
 from tests.hearsay.memory_cluster import Behaviour, run_in_memory
-from tests.sampling import deep_after
+from tests.tiers import deep_after
 
 
 def checked(history: History, workload: str, *options: str, level: str = "") -> Verdict:
@@ -54,6 +54,7 @@ def loss_of(verdict: Verdict) -> str | None:
 ONE_LOST = "1 of 2 acknowledged additions lost"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("workload", ["set", "set-full", "g-set", "broadcast"])
 @pytest.mark.parametrize(
     ("mark", "ended", "first", "second", "loss"),

@@ -139,6 +139,7 @@ def begun_as(model: Model[Any], history: History) -> Model[Any]:
     return begun  # type: ignore[no-any-return]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", BEGINNINGS)
 def test_an_unknown_initial_state_is_checked_like_trying_them_all(
     name: str, histories: int

@@ -68,6 +68,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder.parent
 
 
+@pytest.mark.deep
 def test_the_commit_is_the_users_and_a_change_begins_a_new_campaign() -> None:
     assert begun()[1].commit is None
     head = commit()

@@ -117,6 +117,7 @@ def test_everything_is_done_once_and_failures_are_looked_into(file: Path) -> Non
     assert sum(isinstance(item, ShrinkJob) for item in workers.did) == 1
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("when", range(0, 15, 2))
 def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) -> None:
     def interrupts(_: Job) -> None:
@@ -140,6 +141,7 @@ def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) ->
     assert sorted(numbers(done)) == list(range(10))
 
 
+@pytest.mark.deep
 def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path) -> None:
     first, record = opened(file)
     first.close()
@@ -153,6 +155,7 @@ def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path
     assert other.text != record.text
 
 
+@pytest.mark.deep
 def test_a_campaign_that_somebody_conducts_is_left_to_them(file: Path) -> None:
     first, _ = opened(file)
     with first:
@@ -173,6 +176,7 @@ def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
     assert len(numbers(workers.did)) == 8
 
 
+@pytest.mark.deep
 def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
     matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nseeds = "1..9"'
     file.write_text(f"[budget]\nseconds = 1\n[[matrix]]\n{matrix}")
@@ -267,6 +271,7 @@ def test_a_live_failure_is_shrunk_only_if_ten_trials_fit(
     assert any(isinstance(item, ShrinkJob) for item in workers.did) == is_shrunk
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("budget_s", "share"), [(100, 1.02), (100, 2), (1, 20)])
 def test_a_run_that_outlasts_the_budget_still_counts(
     file: Path, monkeypatch: pytest.MonkeyPatch, budget_s: int, share: float

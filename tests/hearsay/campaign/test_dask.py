@@ -96,7 +96,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield Cluster(tmp_path, stack)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
     tmp_path: Path, cluster: Cluster
 ) -> None:

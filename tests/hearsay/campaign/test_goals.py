@@ -11,7 +11,7 @@ from hearsay.campaign.summary import read_summary
 from tests.commands import hearsay
 from tests.hearsay.campaign.test_liveness_bugs import CAMPAIGN
 from tests.nemesis.test_upgrade import COMPATIBLE, store
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 

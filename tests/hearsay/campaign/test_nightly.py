@@ -63,6 +63,7 @@ def spec_of(name: str) -> Spec:
     return read_spec(ROOT / "campaigns" / f"{name}.toml")[0]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("names", [("partitions", "crashes", "clocks", "disks"), ("nightly",)])
 def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> None:
     pools = (matrix.fault_pool or () for name in names for matrix in spec_of(name).matrix)
@@ -70,7 +71,7 @@ def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> 
     assert pooled >= catalogue_of(system).supported().keys()
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: int) -> None:
     spec = spec_of("nightly")
@@ -89,7 +90,7 @@ def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: in
     assert live_s > 4 * simulated_s
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(("percent", "code"), [(50, 0), (49, 3)])
 def test_a_fault_that_hit_nobody_is_counted_apart(tmp_path: Path, percent: int, code: int) -> None:
     for name, count in (("hits", 1), ("misses", 10**9)):

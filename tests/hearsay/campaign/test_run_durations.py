@@ -77,6 +77,7 @@ def test_a_fault_time_that_would_be_cut_is_refused(time_s: float, at_events: boo
         resolve(RunOptions(seed=1, fault_time="30s", time_s=time_s, at_events=at_events))
 
 
+@pytest.mark.deep
 def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
     spec, _ = default_spec(typed, 45)

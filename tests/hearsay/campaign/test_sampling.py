@@ -74,6 +74,7 @@ def kinds(tasks: Iterable[Task]) -> set[str]:
     return {kind for task in tasks for kind in task.given_options["faults"]}
 
 
+@pytest.mark.deep
 def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path), 50)
     first = tasks[:12]
@@ -96,6 +97,7 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
         check_task(task)
 
 
+@pytest.mark.deep
 def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, 'versions = ("1", "2")'), 30)
     assert kinds(tasks[:1]) == {"upgrade", "partition"}
@@ -103,6 +105,7 @@ def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> N
     assert sum(any("upgrade" in kind for kind in kinds([task])) for task in tasks) >= 10
 
 
+@pytest.mark.deep
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 20, workload="register")
     assert kinds(tasks[:8]) >= {"membership", "compact", "defragment", "snapshot"}
@@ -110,6 +113,7 @@ def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> N
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("limit", "counts"), [("", {None, 90}), ("clients_max=8", {None})])
 def test_bursts_get_as_many_clients_as_the_system_accepts(
     tmp_path: Path, limit: str, counts: set[int | None]
@@ -118,6 +122,7 @@ def test_bursts_get_as_many_clients_as_the_system_accepts(
     assert values(tasks, "concurrency") == counts
 
 
+@pytest.mark.deep
 def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> None:
     system, file = system_in(tmp_path, PLAIN), tmp_path / "nightly.toml"
     matrix = f'world = "live"\nrandomize = true\nsystem = "{system}"\nseeds = "7..46"'
@@ -129,6 +134,7 @@ def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> N
     assert [task.sampled for task in others] != [task.sampled for task in tasks]
 
 
+@pytest.mark.deep
 def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     fixed = {"faults": "partition", "time": 5, "rate": 7, "workload": "append"}
     tasks = random_tasks(
@@ -145,6 +151,7 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
 
 
+@pytest.mark.deep
 def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> None:
     tasks = random_tasks(
         system_in(
@@ -155,11 +162,13 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
     assert values((it for it in tasks if "partition" in it.given_options["faults"]), "nodes") == {2}
 
 
+@pytest.mark.deep
 def test_calls_never_get_less_time_than_the_system_asks_for(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, "defaults = Defaults(timeout_ms=3000)"))
     assert values(tasks, "operation_timeout_ms") == {3000, 8000}
 
 
+@pytest.mark.deep
 def test_nothing_beyond_the_promise_is_random_tasks(tmp_path: Path) -> None:
     more = 'campaign = Campaign(tolerates="pause".__eq__); promises = "sequential"; workloads = ()'
     tasks = random_tasks(system_in(tmp_path, more))
@@ -218,6 +227,7 @@ def conducted(folder: Path, outcome: Callable[[int], TaskResult]) -> Summary:
     )
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("verdict", "runs", "code"),
     [(TOLERATED, 4, 0), ("no-effect", 4, 0), (TOLERATED, 6, 3), ("environment", 1, 4)],
@@ -231,11 +241,13 @@ def test_a_few_inconclusive_runs_leave_a_campaign_valid(
     )
 
 
+@pytest.mark.deep
 def test_an_error_in_the_users_code_stays_bad_input_in_a_campaign(tmp_path: Path) -> None:
     broken = replace(task_result(1, "environment"), is_bad_input=True)
     assert conducted(tmp_path, lambda n: broken if n == 1 else task_result(n)).exit_code == 2
 
 
+@pytest.mark.deep
 def test_only_checked_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
     results = {
         0: replace(failing(0, "partition:isolate"), effective=("partition:isolate",)),
@@ -251,6 +263,7 @@ def test_only_checked_runs_and_effective_faults_count_as_covered(tmp_path: Path)
     assert summary.groups[0].shape == ("kill",)
 
 
+@pytest.mark.deep
 def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_others(
     tmp_path: Path,
 ) -> None:
@@ -266,6 +279,7 @@ def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_othe
     assert coverage.reached["faults"] == ("kill:once", "kill")
 
 
+@pytest.mark.deep
 def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_path: Path) -> None:
     spec, text = default_spec({"system": system_in(tmp_path, PLAIN)}, 10)
     directory, first = open_campaign(tmp_path / "runs", None, spec, text)
@@ -279,6 +293,7 @@ def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_pa
     assert resumed == first
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("fault", "effect", "verdict", "reached"),
     [
@@ -316,6 +331,7 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     assert (store.root / result.run / "journal.jsonl").is_file()
 
 
+@pytest.mark.deep
 def test_a_system_that_cannot_start_ends_the_campaign(tmp_path: Path) -> None:
     missing = task_result(0, "environment", cause="try: apt install store")
     with pytest.raises(CannotRun) as stuck:
@@ -379,6 +395,7 @@ def pooled(tmp_path: Path, pool: str, **typed: Any) -> list[Task]:
     return [task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe]
 
 
+@pytest.mark.deep
 def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
     tmp_path: Path,
 ) -> None:
@@ -391,6 +408,7 @@ def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
     assert alone >= variants
 
 
+@pytest.mark.deep
 def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Path) -> None:
     first = pooled(tmp_path, '["partition", "kill"]')[:8]
     for name, texts in LIVE_VALUES.items():
@@ -398,6 +416,7 @@ def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Pat
     assert all(f"--set {it}=" in first[0].command() for it in first[0].given_options["settings"])
 
 
+@pytest.mark.deep
 def test_faults_on_the_command_line_replace_a_pool(tmp_path: Path) -> None:
     assert kinds(pooled(tmp_path, '["partition"]', faults="pause")) == {"pause"}
 

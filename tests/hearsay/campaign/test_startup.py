@@ -69,12 +69,14 @@ def test_only_the_value_that_cannot_start_is_dropped(tmp_path: Path, value: str)
     assert any(task.sampled.get("set batch") == "8" and not task.is_probe for task in workers.made)
 
 
+@pytest.mark.deep
 def test_a_run_that_fails_by_chance_drops_nothing(tmp_path: Path) -> None:
     workers = Workers(lambda task: task.number == 0)
     assert dropped(tmp_path, workers) == {}
     assert sum(not task.is_probe for task in workers.made) > 50
 
 
+@pytest.mark.deep
 def test_no_value_is_tried_alone_once_the_time_is_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -86,6 +88,7 @@ def test_no_value_is_tried_alone_once_the_time_is_over(
     assert [task.number for task in workers.made] == [0, 1]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("elapsed_s", [0, 600])
 def test_a_system_that_never_starts_ends_the_campaign(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, elapsed_s: int

@@ -15,25 +15,22 @@ from tests.checker.verdicts import valid
 from tests.commands import command
 from tests.hearsay.runs.test_index import stored
 from tests.processes import python
-from tests.sampling import deep_after
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("typed", "completed"),
-    deep_after(
-        3,
-        [
-            ("hearsay repl", ["replay"]),
-            ("hearsay run --workload cas", ["cas-register"]),
-            ("hearsay simulate --faults kill,parti", ["kill,partition"]),
-            ("hearsay run --workload g-", ["g-set", "g-counter"]),
-            ("hearsay run --bug stale-r", ["stale-read"]),
-            ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
-            ("hearsay check file --model q", ["queue"]),
-            ("hearsay explain --store runs 2026", ["20260102T030405Z-7"]),
-            ("hearsay explain --store runs latest", ["latest", "latest-failed"]),
-        ],
-    ),
+    [
+        ("hearsay repl", ["replay"]),
+        ("hearsay run --workload cas", ["cas-register"]),
+        ("hearsay simulate --faults kill,parti", ["kill,partition"]),
+        ("hearsay run --workload g-", ["g-set", "g-counter"]),
+        ("hearsay run --bug stale-r", ["stale-read"]),
+        ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
+        ("hearsay check file --model q", ["queue"]),
+        ("hearsay explain --store runs 2026", ["20260102T030405Z-7"]),
+        ("hearsay explain --store runs latest", ["latest", "latest-failed"]),
+    ],
 )
 def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -> None:
     (tmp_path / "mine.py").touch()

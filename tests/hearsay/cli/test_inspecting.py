@@ -21,6 +21,8 @@ from hearsay.report.log import SOURCES, read_run_log
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
+pytestmark = pytest.mark.cpu_allowance(5)  # The first test simulates the run that all share.
+
 
 @pytest.fixture(scope="module")
 def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
@@ -240,6 +242,7 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return addresses
 
 
+@pytest.mark.deep
 def test_report_of_a_run_is_opened_and_written_only_if_it_is_missing(
     store: Path, run: RunDirectory, opened: list[str]
 ) -> None:

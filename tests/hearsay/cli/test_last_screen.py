@@ -35,6 +35,7 @@ def test_check_leaves_a_long_explanation_to_explain(
     assert all(f"Stale read on k{key}:" in whole for key in range(10))
 
 
+@pytest.mark.deep
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     plan = sample_plan(0, {"bug": "stale-read", "time_s": 5.0})
     run = store_run(store := tmp_path / "it's my store", simulate(plan))

@@ -65,6 +65,7 @@ print(json.dumps(codes))
     }
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("raised", ENDINGS)
 def test_only_a_verdict_ends_a_command_with_0_or_1(
     ended: dict[str, tuple[int, str]], raised: str
@@ -74,6 +75,7 @@ def test_only_a_verdict_ends_a_command_with_0_or_1(
     assert message.count("\n") == (0 if raised.startswith(("typer", "Keyboard")) else 1)
 
 
+@pytest.mark.deep
 def test_an_error_of_ours_keeps_its_traceback_in_a_file(
     ended: dict[str, tuple[int, str]],
 ) -> None:
@@ -83,6 +85,7 @@ def test_an_error_of_ours_keeps_its_traceback_in_a_file(
     assert "in raise_it" in Path(file).read_text()
 
 
+@pytest.mark.deep
 def test_a_verdict_that_nobody_could_read_is_none() -> None:
     with Path("/dev/full").open("w") as full:
         done = subprocess.run(command("list", "faults"), cwd=ROOT, stdout=full, check=False)
@@ -105,5 +108,6 @@ def test_threads_that_a_users_code_leaves_do_not_keep_the_process(tmp_path: Path
     assert "has no 'system'" in done.stderr
 
 
+@pytest.mark.deep
 def test_the_package_runs_as_a_module() -> None:
     assert python("-m", "hearsay", "--version") == hearsay_here("--version").stdout

@@ -74,6 +74,7 @@ def test_a_terminal_gets_whole_tables_and_links_to_type() -> None:
     assert "a (hearsay docs faults) c " in shown.get()
 
 
+@pytest.mark.deep
 def test_hearsay_points_only_to_what_a_user_of_pip_can_open() -> None:
     texts = dict(shipped_texts())
     pointers = {page for text in texts.values() for page in _POINTER.findall(text)}

@@ -31,6 +31,7 @@ def unread(cwd: Path, *arguments: str, redirect: str = "") -> tuple[int, bytes]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.deep
 def test_an_invalid_history_stays_invalid(tmp_path: Path) -> None:
     assert unread(tmp_path, "check", "stale.txt", redirect="2>&1") == (1, b"")
 
@@ -53,7 +54,7 @@ def test_exit_code_does_not_depend_on_the_reader(
     assert unread(tmp_path, *arguments.split(), redirect=redirect) == (code, b"")
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_simulation_goes_on_and_stores_its_failure(tmp_path: Path) -> None:
     assert unread(tmp_path, "simulate", "--seeds", "1..1", "--bug", "votes-twice")[0] == 1
     assert list(tmp_path.glob("runs/*/*/verdict.json"))

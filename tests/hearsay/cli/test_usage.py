@@ -60,6 +60,7 @@ def test_an_unwritable_run_directory_exits_4(tmp_path: Path) -> None:
     assert len(done.stderr.splitlines()) == 1
 
 
+@pytest.mark.deep
 def test_a_busy_gateway_port_exits_4(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
@@ -92,6 +93,7 @@ def test_a_wrong_configuration_file_exits_2(tmp_path: Path, text: str, problem: 
     assert len(done.stderr.splitlines()) == 1, done.stderr
 
 
+@pytest.mark.deep
 def test_help_imports_nothing_heavy() -> None:
     watch = (
         "import sys; sys.argv = ['hearsay', '--help']\n"
@@ -113,6 +115,7 @@ def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path
     assert len(done.stderr.splitlines()) == 1, done.stderr
 
 
+@pytest.mark.deep
 def test_workloads_and_faults_are_listed_a_line_each() -> None:
     listed = hearsay_here("list", "workloads")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(workload_names())
@@ -148,6 +151,7 @@ def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
     assert "'poetry' is not one of register, " in unknown.stderr
 
 
+@pytest.mark.deep
 def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
     system = str(ROOT / "examples" / "faults.py")
     lines = hearsay_here("list", "faults", "--system", system).stdout.splitlines()
@@ -168,6 +172,7 @@ def test_faults_that_need_more_nodes_do_not_work() -> None:
     assert "kill" not in why_not
 
 
+@pytest.mark.deep
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:
     shown = hearsay_here("list", "faults", "kill")
     assert "kill a random minority" in shown.stdout
@@ -203,6 +208,7 @@ def test_a_wrong_schedule_is_reported_with_file_line_and_field(tmp_path: Path) -
         assert f"{file}:3: lasts: '2 hours' is not a time" in done.stderr
 
 
+@pytest.mark.deep
 def test_a_schedule_written_by_hand_is_what_happens(tmp_path: Path) -> None:
     file = tmp_path / "faults.toml"
     file.write_text('[[fault]]\nat = 2\nlasts = 3\nkind = "kill"\ntarget = "leader"\n')

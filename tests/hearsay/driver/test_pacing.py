@@ -99,6 +99,7 @@ def cluster(faults: list[FaultTime], **limits: Any) -> Cluster:
     return made
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("election_s", [1, 4, 9])
 @pytest.mark.parametrize("reports_leader", [True, False])
 def test_a_fault_holds_until_the_system_serves_again(
@@ -114,6 +115,7 @@ def test_a_fault_holds_until_the_system_serves_again(
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("reaction_wait_ns", "waits"), [(0, False), (9 * SECOND, True)])
 def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_fault(
     reaction_wait_ns: int, *, waits: bool
@@ -130,6 +132,7 @@ def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_faul
     assert (run.times(Inject)[1] > 8 * SECOND) == waits
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("election_s", "length_s"), [(20, 20), (45, 45), (99, 60)])
 def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     election_s: int, length_s: int
@@ -141,6 +144,7 @@ def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     assert run.successors() == ["n1" if election_s < 60 else UNSET]
 
 
+@pytest.mark.deep
 def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> None:
     faults = [replace(fault, duration=Nanos(5 * SECOND)) for fault in dense()[:2]]
     run = cluster(faults, failover_max_ns=60 * SECOND)
@@ -179,6 +183,7 @@ def test_a_fault_that_begins_late_keeps_its_duration() -> None:
     assert (run.lengths_s(), len(run.times(Inject))) == ([8, 8], 2)
 
 
+@pytest.mark.deep
 def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:
     for election, successor in ((100 * MS, "n1"), (900 * MS, UNSET)):
         run = cluster(dense(holds=False)[:1])
@@ -187,6 +192,7 @@ def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:
         assert (run.lengths_s(), run.successors()) == ([0.5], [successor])
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("victims", [("n1",), NODES])
 def test_no_failover_is_awaited_if_none_is_needed_or_possible(victims: tuple[str, ...]) -> None:
     run = cluster(dense())
@@ -195,6 +201,7 @@ def test_no_failover_is_awaited_if_none_is_needed_or_possible(victims: tuple[str
     assert set(run.lengths_s()) == {0.5}
 
 
+@pytest.mark.deep
 def test_the_next_fault_waits_for_the_recovery() -> None:
     run = cluster(dense())
     run.victims, run.election = NODES, 3 * SECOND
@@ -202,6 +209,7 @@ def test_the_next_fault_waits_for_the_recovery() -> None:
     assert 3 * SECOND < run.times(Inject)[1] - run.times(Inject)[0] < 3.5 * SECOND
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("reaction_wait_ns", [0, 14 * SECOND])
 def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_wait_ns: int) -> None:
     run = cluster(dense(), reaction_wait_ns=reaction_wait_ns)
@@ -214,6 +222,7 @@ def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_wait_ns: in
     assert set(later) == {0.5}
 
 
+@pytest.mark.deep
 @settings(max_examples=25, deadline=None)
 @given(st.integers(), st.integers(1, 3), st.booleans(), st.integers(1, 5_000))
 def test_the_times_that_were_used_make_the_same_faults_again(
@@ -238,6 +247,7 @@ def test_the_times_that_were_used_make_the_same_faults_again(
     assert all(abs(one[number].time - other[number].time) < 10 * MS for number in one)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("hangs_s", "goes_on"), [(40, True), (999, False)])
 def test_no_fault_begins_while_a_system_without_faults_answers_nothing(
     hangs_s: int, *, goes_on: bool

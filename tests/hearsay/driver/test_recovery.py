@@ -123,12 +123,14 @@ def test_a_key_that_never_existed_need_not_be_served() -> None:
     assert isinstance(check_liveness(run.events, {}), Valid)
 
 
+@pytest.mark.deep
 def test_the_violation_names_the_time_the_fault_and_the_setting() -> None:
     assert isinstance(verdict := check_liveness(run_with(is_change).events, {}), Invalid)
     for part in ("from 3.0", "kill of n0 at 3.001 s", "60 s", "recovery_timeout_s"):
         assert part in verdict.anomalies[0].explanation
 
 
+@pytest.mark.deep
 def test_a_users_change_and_a_quiet_period_are_no_exceptions() -> None:
     own = run_with(is_change, calls=cycle((Read("x"), Rename())))
     quiet = run_with(is_change, quiet_s=5)
@@ -142,6 +144,7 @@ def test_a_healthy_system_is_not_waited_for_and_is_read_before_it_is_changed() -
     assert next(it.call for it in run.invoked if it.time > healed) == Read("x")
 
 
+@pytest.mark.deep
 def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
     refusing = run_with(lambda node, _: node == 1)
     standby = run_with(lambda node, _: node == 1, (0, 1000), hangs=True)
@@ -149,11 +152,13 @@ def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
         assert isinstance(check_liveness(run.events, {}), Valid)
 
 
+@pytest.mark.deep
 def test_a_connection_that_times_out_is_no_refusal() -> None:
     run = run_with(lambda node, _: node == 1, reason=f"{CONNECT_TIMEOUT_PREFIX} 5 s")
     assert found_in(run) == ("liveness: never recovers: node hangs",)
 
 
+@pytest.mark.deep
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
     for run in (run_with(is_change, (0, 1000)), run_with(is_change, calls=MIXED * 100)):
         assert isinstance(verdict := check_liveness(run.events, {}), Inconclusive)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import csv
 import json
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,6 +22,9 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import history_of
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
+from tests.skips import require_program
+
+pytestmark = pytest.mark.cpu_allowance(5)  # The first test simulates the run that all share.
 
 
 class TraceEvent(Struct, forbid_unknown_fields=True):
@@ -137,10 +139,16 @@ def test_a_drawing_has_the_evidence_in_the_order_of_real_time(
     assert "nonlinearizable" in json.dumps(message)
     assert text.count("subgraph") >= 1
     assert "style=dashed, label=before" in text
-    if shutil.which("dot") is not None:
-        subprocess.run(["dot", "-Tsvg", path, "-o", tmp_path / "svg"], check=True)
 
 
+@pytest.mark.full
+def test_graphviz_draws_the_dot_file(store: Path, tmp_path: Path) -> None:
+    require_program("dot")
+    path = exported(store, "dot", tmp_path)
+    subprocess.run(["dot", "-Tsvg", path, "-o", tmp_path / "svg"], check=True)
+
+
+@pytest.mark.deep
 def test_shivizs_log_matches_its_parser_and_its_clocks_grow(store: Path, tmp_path: Path) -> None:
     text = exported(store, "shiviz", tmp_path).read_text(encoding="utf-8")
     parsed = list(re.finditer(r"(?P<host>\S*) (?P<clock>{.*})\n(?P<event>.*)\n", text))

@@ -97,6 +97,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.deep
 def test_object_of_a_script_is_named_so_that_an_import_finds_it(tmp_path: Path) -> None:
     (script := tmp_path / "script.py").write_text(SCRIPT)
     assert python(script).split() == [f"{script}:outside", *[f"{script}:Mine"] * 3]
@@ -119,6 +120,7 @@ def run(store: Path, **options: Any) -> hearsay.RunResult:
     return hearsay.run(ROOT / "docs/store/system.py", faults="none", store=store, **options)
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("stale_with_seed_2")
 def test_repeat_returns_the_worst_run(tmp_path: Path) -> None:
     worst = run(tmp_path, seed=1, repeat=3)
@@ -172,6 +174,7 @@ def test_wrong_option_is_bad_input_and_makes_no_run(
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.deep
 def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: Path) -> None:
     kill = TimedFault(at_ns=Nanos(2 * SECOND), duration_ns=Nanos(0), fault=Kill(All()))
     run = hearsay.run(

@@ -92,6 +92,7 @@ def visible(store: RunStore) -> list[str]:
     return sorted(path.name for path in store.root.iterdir() if path.name != ".gitignore")
 
 
+@pytest.mark.cpu_allowance(2)
 def test_the_result_is_one_run_with_a_command_and_a_test(
     store: RunStore, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -123,6 +124,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
         test(tmp_path, monkeypatch)
 
 
+@pytest.mark.deep
 def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: RunStore) -> None:
     def interrupt(now: shrink.ShrinkResult) -> None:
         if now.best is not None:
@@ -140,12 +142,14 @@ def test_a_single_job_begins_no_trial_that_would_overrun_the_limit(store: RunSto
     assert (found.end_reason, found.total.completed) == ("reached the --budget limit", 0)
 
 
+@pytest.mark.deep
 def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) -> None:
     (store.root / ".hearsay-trials-old" / "3").mkdir(parents=True)
     shrunk(store, 1)
     assert visible(store) == ["latest", "latest-failed", "register"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "change",
     [
@@ -162,6 +166,7 @@ def test_trouble_is_no_failure(
     assert len(list(store.runs())) == 1
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "other",
     [
@@ -179,6 +184,7 @@ def test_another_signature_is_no_failure(
     assert (found.best, found.total.passes) == (None, 2)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [
@@ -201,6 +207,7 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
     assert {form.node_count for form in possible} == sizes
 
 
+@pytest.mark.deep
 def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
     store: RunStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:

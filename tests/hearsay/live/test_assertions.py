@@ -29,7 +29,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.nodes.assertions import OUTPUT_ENV_VAR, AssertionFollower
 from tests.commands import hearsay as run_command
 from tests.nemesis.disks.test_supervised_nodes import request
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 EVERY_KIND = """\
@@ -105,6 +105,7 @@ def output(tmp_path: Path) -> Path:
     return tmp_path / "nodes" / "n0.1.assertions"
 
 
+@pytest.mark.deep
 def test_all_that_the_real_sdk_writes_is_understood(tmp_path: Path, output: Path) -> None:
     program, catalog = tmp_path / "node.py", tmp_path / "catalog.json"
     program.write_text(EVERY_KIND)

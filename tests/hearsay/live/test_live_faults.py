@@ -38,7 +38,7 @@ from hearsay.nemesis.faults.process import CrashAt, Kill, Terminate
 from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, Follower, Leader, Named
 from hearsay.runs.options import RunOptions
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module"), pytest.mark.deep]
 

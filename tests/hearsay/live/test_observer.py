@@ -33,6 +33,7 @@ class Greeting(Idle, Replicated):
         return {node.name: node.name for node in nodes}[self.leads]
 
 
+@pytest.mark.deep
 async def test_only_changes_are_recorded_and_a_failing_leader_is_no_mistake(tmp_path: Path) -> None:
     system, path, now = Greeting(), tmp_path / "seen", Nanos(7)
     async with LiveSystem(system, 1, tmp_path / "nodes", random.Random(1)) as running:

@@ -91,6 +91,7 @@ def tracebacks_stay_here(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
 
 
+@pytest.mark.cpu_allowance(1)
 @pytest.mark.parametrize(
     ("owner", "name"),
     [
@@ -125,6 +126,7 @@ async def test_report_of_asyncio_about_itself_ends_nothing() -> None:
         loop.call_exception_handler({"message": "destroyed but pending"})
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("method", "fault"),
     [("kill", "kill"), ("pause", "pause"), ("resume", "pause")],
@@ -210,6 +212,7 @@ def test_a_process_that_survives_its_kill_ends_the_run(
     assert "survived SIGKILL" in message
 
 
+@pytest.mark.deep
 def test_a_system_that_never_settles_at_its_start_is_not_checked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -223,6 +226,7 @@ def test_a_system_that_never_settles_at_its_start_is_not_checked(
     assert "nothing was tested: n0 knows no leader" in message
 
 
+@pytest.mark.deep
 def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -> None:
     class Uninstalled(Idle, Controlled):
         def command(self, node: Node) -> list[str]:
@@ -239,6 +243,7 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
     assert "cannot run n0" in message
 
 
+@pytest.mark.deep
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
     deaths: list[tuple[object, ...]] = []
     async with LiveSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
@@ -270,6 +275,7 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     assert (tmp_path / result.logs / "run.json").is_file()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("argv", "code", "text"),
     [

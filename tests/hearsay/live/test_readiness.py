@@ -35,6 +35,7 @@ class Standby(Silent):
         return (node.directory / "standing by").exists()
 
 
+@pytest.mark.deep
 async def test_a_standby_need_not_listen_but_must_run(tmp_path: Path) -> None:
     system = LiveSystem(Standby(), 1, tmp_path, random.Random(1))
     async with asyncio.timeout(TIMEOUT_S), system:
@@ -44,6 +45,7 @@ async def test_a_standby_need_not_listen_but_must_run(tmp_path: Path) -> None:
         assert await system.probe_connectivity() is None
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("founder", ["pass", LISTENS_ONCE])
 async def test_nobody_waits_for_the_others_if_a_node_dies(tmp_path: Path, founder: str) -> None:
     system = Silent()

@@ -36,6 +36,7 @@ class Redirected(Idle):
         return Ok()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("smart", [True, False])
 async def test_only_a_smart_client_is_called_while_its_node_is_down(
     tmp_path: Path, smart: bool
@@ -54,6 +55,7 @@ async def test_only_a_smart_client_is_called_while_its_node_is_down(
         await client.close()
 
 
+@pytest.mark.deep
 async def test_a_process_keeps_its_smart_client_when_its_node_dies_for_good(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -73,6 +75,7 @@ class Unreachable(Redirected):
         raise ConnectionRefusedError(node.peers)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("smart", "blamed"), [(True, ""), (False, "n0")])
 async def test_a_failed_connect_names_a_node_only_if_the_client_has_no_choice(
     tmp_path: Path, smart: bool, blamed: str
@@ -90,6 +93,7 @@ class Stuck(Idle):
         return Settling(reason=f"{name} lags", waits=(Wait(name, (), "it waits for its disk"),))
 
 
+@pytest.mark.deep
 async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
     async with LiveSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
         assert await nodes.probe_connectivity() is None

@@ -59,6 +59,7 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
     assert len(watcher.events) == 10
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("bug", "stopped"), [("stale-read", 1), (None, 0)])
 def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, stopped: int) -> None:
     plan = sample_plan(3, {"workload": "register", "faults": ("partition",), "bug": bug})
@@ -90,6 +91,7 @@ class Spinning(Model[int]):
         return state, None
 
 
+@pytest.mark.deep
 def test_a_model_that_hangs_stops_the_run_with_its_line(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preparation, "STEP_MAX_S", 0.2)
     reasons: list[str] = []

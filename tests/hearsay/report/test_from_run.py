@@ -30,6 +30,7 @@ def stored(tmp_path_factory: pytest.TempPathFactory) -> tuple[RunStore, RunDirec
     return store, run, analyze(run, Budget())
 
 
+@pytest.mark.cpu_allowance(2)
 def test_a_simulated_run_is_asked_again_for_its_messages(
     stored: tuple[RunStore, RunDirectory, Analysis],
 ) -> None:
@@ -40,6 +41,7 @@ def test_a_simulated_run_is_asked_again_for_its_messages(
     assert any("answered" in trail for trail in routes.values())
 
 
+@pytest.mark.deep
 def test_where_other_code_simulated_it_traces_show_what_they_can(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -64,6 +66,7 @@ def test_a_report_without_messages_is_a_report(
     assert "nobody listens today" in run.report.read_text(encoding="utf-8")
 
 
+@pytest.mark.deep
 def test_a_report_that_cannot_be_written_leaves_the_verdict(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -78,6 +81,7 @@ def test_a_report_that_cannot_be_written_leaves_the_verdict(
     assert run.read_verdict() == done.analysis.verdict
 
 
+@pytest.mark.deep
 def test_a_run_in_a_read_only_store_gets_its_verdict(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -91,6 +91,7 @@ def report(request: pytest.FixtureRequest) -> ReportData:
     return EVERY_REPORT[request.param]()
 
 
+@pytest.mark.cpu_allowance(2)
 def test_the_heading_says_the_verdict_in_text_and_colour() -> None:
     for make, word in ((valid_report, "valid"), (invalid_report, "invalid")):
         page = render(make())
@@ -101,6 +102,7 @@ def test_the_heading_says_the_verdict_in_text_and_colour() -> None:
     assert "Memory limit: 2,000,000 states on key k1 were not enough." in page
 
 
+@pytest.mark.deep
 def test_an_invalid_report_draws_the_evidence_before_anything_else() -> None:
     report = invalid_report()
     assert isinstance(report.verdict, Invalid)
@@ -118,6 +120,7 @@ def test_a_valid_report_draws_no_counterexample() -> None:
     assert "<svg" not in render(valid_report())
 
 
+@pytest.mark.deep
 def test_faults_are_listed_with_what_they_became_and_their_evidence() -> None:
     report = valid_report()
     page = render(report)
@@ -126,6 +129,7 @@ def test_faults_are_listed_with_what_they_became_and_their_evidence() -> None:
         assert escape(fault.detail) in page
 
 
+@pytest.mark.deep
 def test_unavailability_is_listed_with_the_fault_it_fell_into() -> None:
     page = render(valid_report())
     section = page[page.index("<h2>Unavailability</h2>") :]
@@ -134,6 +138,7 @@ def test_unavailability_is_listed_with_the_fault_it_fell_into() -> None:
     assert "never waited longer than 500 ms" in render(unknown_report())
 
 
+@pytest.mark.deep
 def test_replay_command_configuration_and_notes_are_shown() -> None:
     report = valid_report()
     page = render(report)
@@ -231,6 +236,7 @@ def test_earliest_violation_comes_first() -> None:
     assert [view.anomaly.kind for view in views] == ["early", "late", "when"]
 
 
+@pytest.mark.deep
 def test_an_anomaly_says_its_rule_its_moment_and_its_nodes() -> None:
     page = render(invalid_report())
     assert "<dt>broken rule</dt><dd>A term must have at most one leader." in page
@@ -312,6 +318,7 @@ def test_timelines_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() ->
     assert unpacked(n1["terms"]["at"]) == []
 
 
+@pytest.mark.deep
 def test_only_the_leaders_on_the_timeline_are_counted() -> None:
     report = valid_report()
     begin, end = run_span_ns(report)

@@ -73,6 +73,7 @@ def test_workers_without_room_stay_idle() -> None:
     assert (len(processes), len(set(processes))) == (4, 1)
 
 
+@pytest.mark.deep
 def test_a_worker_may_have_workers() -> None:
     def total(count: int) -> int:
         return sum(result for _, result in imap_unordered(abs, range(count), 2))

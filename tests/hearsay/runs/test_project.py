@@ -103,6 +103,7 @@ def test_commands_use_this_checkout_or_the_named(home: Path, command: str, check
     assert f"served in {'ci' if command == 'check' else checkout}" in run.journal.read_text()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("has_git", [True, False])
 @pytest.mark.parametrize("folder", [".", "harness"])
 def test_paths_follow_the_checkout(
@@ -116,6 +117,7 @@ def test_paths_follow_the_checkout(
     assert options.settings == {"program": f"{home}/server"}
 
 
+@pytest.mark.deep
 def test_a_missing_file_is_not_taken_from_the_other_checkout(home: Path) -> None:
     (home / "harness/moving.py").unlink()
     done = hearsay_here("replay", cwd=home)
@@ -123,6 +125,7 @@ def test_a_missing_file_is_not_taken_from_the_other_checkout(home: Path) -> None
     assert f"run.json: system: {home}/harness/moving.py was not found" in done.stderr
 
 
+@pytest.mark.deep
 def test_a_generated_test_names_the_files_of_its_checkout(ci: Path, home: Path) -> None:
     test = home / "runs/test_it.py"
     test.write_text(portable_test(latest(ci), "a: b", TrialCounts(failures=1), ci))
@@ -131,6 +134,7 @@ def test_a_generated_test_names_the_files_of_its_checkout(ci: Path, home: Path) 
     assert options["set"] == {"program": f"{home}/server"}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("field", ["inspector", "workload_place"])
 @pytest.mark.parametrize(
     ("file", "source"),
@@ -165,6 +169,7 @@ def test_looking_runs_no_foreign_code(
     assert not (home / "ran").exists()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("folder", ["runs", "runs/latest"])
 @pytest.mark.parametrize(("command", "field"), [("check", "inspector"), ("replay", "system_place")])
 def test_a_store_is_no_project(home: Path, folder: str, command: str, field: str) -> None:
@@ -176,6 +181,7 @@ def test_a_store_is_no_project(home: Path, folder: str, command: str, field: str
     assert not (home / "ran").exists()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("page", "stays"),
     [
@@ -191,6 +197,7 @@ def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stay
     assert (report.read_text() == text) == stays
 
 
+@pytest.mark.deep
 def test_code_above_a_nested_store_is_loaded_only_if_git_tracks_it(home: Path) -> None:
     shutil.move(home / "runs", home / "harness")
     run = latest(home / "harness")

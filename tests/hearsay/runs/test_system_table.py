@@ -41,7 +41,7 @@ def refusing(*arguments: str | Path, cwd: Path) -> subprocess.CompletedProcess[s
     )
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> None:
     # These nodes share nothing, so the run is invalid, and is diagnosed and drawn as well.
     run = (
@@ -66,7 +66,7 @@ def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> Non
         ), done
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_users_campaign_needs_no_built_in_cluster(tmp_path: Path) -> None:
     (tmp_path / "mine.toml").write_text(
         '[budget]\nreruns = 0\nshrink_seconds = 4\n[[matrix]]\nworld = "live"\n'
@@ -79,6 +79,7 @@ def test_users_campaign_needs_no_built_in_cluster(tmp_path: Path) -> None:
     assert '"type":"Shrunk"' in records.read_text()
 
 
+@pytest.mark.deep
 def test_import_of_the_built_in_cluster_is_noticed(tmp_path: Path) -> None:
     assert refusing("run", "--bug", "list", cwd=tmp_path).returncode == 99
 

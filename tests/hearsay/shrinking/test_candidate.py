@@ -25,7 +25,6 @@ from hearsay.nemesis.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Reduction, reductions
 from hearsay.shrinking.simplification import pin_targets, simpler_faults
 from tests.hearsay.shrinking.runs import ns, step, symptom
-from tests.sampling import deep_after
 
 NODES = tuple(NodeId(f"n{number}") for number in range(5))
 N1 = Named((NODES[1],))
@@ -85,7 +84,8 @@ def test_the_loss_of_a_minority_does_not_become_the_loss_of_all(fault: Fault, ma
     assert (Reduction("nodes", (1,)) in reductions(failed, symptom(failed, ns(3)))) is may
 
 
-@pytest.mark.parametrize("seed", deep_after(2, range(20)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(20))
 def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: int) -> None:
     catalogue = Catalogue(unsupported_triggers={})
     kinds = tuple(catalogue.supported(NODES))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Sequence
@@ -14,6 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from hearsay.base.errors import ProbeCrashed
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
 from hearsay.nemesis.clocks import deadlines, leased_time
@@ -23,6 +23,7 @@ from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from tests.processes import TIMEOUT_S, eventually
+from tests.skips import require_clock_faults, require_program
 
 HOUR = 3_600 * SECOND
 """The unit of all offsets here, so that no delay of a test can be taken for one."""
@@ -49,8 +50,7 @@ SHOWING = (sys.executable, "-S", "-c", PYTHON)
 
 @pytest.fixture(autouse=True)
 def _short_leases(monkeypatch: pytest.MonkeyPatch) -> None:
-    if reason := vdso_unsupported_reason():
-        pytest.skip(reason)
+    require_clock_faults()
     monkeypatch.setattr(leased_time, "LEASE_NS", 2 * MS)
 
 
@@ -61,12 +61,12 @@ def clock() -> NodeClock:
 
 @pytest.fixture(scope="module")
 def static(tmp_path_factory: pytest.TempPathFactory) -> str:
-    compiler = shutil.which("cc") or pytest.skip("there is no C compiler")
+    require_program("cc")
     source, program = (
         Path(__file__).with_name("showing.c"),
         tmp_path_factory.mktemp("c") / "showing",
     )
-    subprocess.run([compiler, source, "-o", program, "-pthread", "-static"], check=True)
+    subprocess.run(["cc", source, "-o", program, "-pthread", "-static"], check=True)
     return str(program)
 
 
@@ -117,6 +117,7 @@ def read_as(text: str) -> Evidence:
     return Evidence(f"n0 read its clock, which {text}", effect=True)
 
 
+@pytest.mark.deep
 async def test_static_program_and_its_forked_child_show_the_wrong_time(
     clock: NodeClock, static: str
 ) -> None:
@@ -130,6 +131,7 @@ async def test_static_program_and_its_forked_child_show_the_wrong_time(
         assert await program.hours_ahead() == [2, 2, 2, 0]
 
 
+@pytest.mark.cpu_allowance(1)
 @pytest.mark.parametrize("hours", [1, -1])
 @pytest.mark.parametrize("wrong", [Skewed(HOUR), Drifting(1_000_000), SLOW], ids=str)
 async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
@@ -198,6 +200,7 @@ async def test_a_signal_ends_a_wait_that_the_supervisor_holds(
         await program.shown("signal")
 
 
+@pytest.mark.deep
 async def test_pythons_waits_follow_a_clock_that_slows_down(clock: NodeClock) -> None:
     async with running(clock, SHOWING) as program:
         await program.shown("wait")
@@ -218,6 +221,7 @@ async def test_a_deadline_that_cannot_follow_a_wrong_clock_is_a_side_effect(
         assert "gave timer_settime a deadline" in program.supervisor.side_effect
 
 
+@pytest.mark.deep
 async def test_wrong_time_outlasts_a_restart_and_reaches_through_wrappers(
     clock: NodeClock, static: str
 ) -> None:
@@ -273,3 +277,12 @@ async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: 
 def test_another_processor_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
     assert "only on x86-64, not on aarch64" in str(vdso_unsupported_reason())
+
+
+def test_a_wrong_address_in_the_trial_is_not_blamed_on_the_machine(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert vdso_unsupported_reason() is None
+    monkeypatch.setattr(leased_time, "_own_vdso", lambda: range(-2, -1))
+    with pytest.raises(ProbeCrashed):
+        vdso_unsupported_reason()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import shutil
 import struct
 import subprocess
 from pathlib import Path
@@ -13,6 +11,7 @@ import pytest
 from hearsay.nemesis.clocks import leased_time
 from hearsay.nemesis.clocks.vdso import CLOCKS, STUB, UnknownLayout, plan_patch
 from hearsay.nemesis.supervisor.elf import sections
+from tests.skips import needs_x86_64, require_program
 
 ORIGINS = [0] * len(CLOCKS)
 CODE_AT = 0x400
@@ -40,11 +39,11 @@ def image(code: bytes, gap: bytes = b"\xcc", *, loaded: int = 0x800, time: str =
     return bytes(page)
 
 
+@needs_x86_64
 def test_stub_is_made_from_its_source(tmp_path: Path) -> None:
-    if not (assembler := shutil.which("as")) or os.uname().machine != "x86_64":
-        pytest.skip("there is no assembler for x86-64 (apt install binutils)")
+    require_program("as")
     source = Path(leased_time.__file__).with_name("vdso.s")
-    subprocess.run([assembler, "-o", tmp_path / "stub.o", source], check=True)
+    subprocess.run(["as", "-o", tmp_path / "stub.o", source], check=True)
     made = (tmp_path / "stub.o").read_bytes()
     _, start, end = sections(made)[b".text"]
     assert made[start:end] == STUB, f"the source gives {made[start:end].hex()}"

@@ -27,7 +27,7 @@ from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.processes.child import ChildProcess
 from tests.commands import hearsay_here
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]

@@ -74,6 +74,7 @@ class Greeters(System):
             return connection.recv(100).decode().split() == list(node.members)
 
 
+@pytest.mark.deep
 async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Path) -> None:
     greeters = Greeters()
     async with LiveSystem(greeters, 3, tmp_path, random.Random(1)) as system:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import math
 import os
-import shutil
 import subprocess
 import threading
 from collections.abc import Callable
@@ -14,12 +13,14 @@ from queue import Queue
 
 import pytest
 
+from hearsay.base.errors import ProbeCrashed
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, SystemCall
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S, eventually
+from tests.skips import Expected, needs_x86_64, require_mounts, require_program, require_supervisor
 from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
@@ -78,14 +79,14 @@ def test_a_call_names_its_files(tmp_path: Path) -> None:
     ids=["another root", "another mount"],
 )
 def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> None:
+    require_mounts()
     (tmp_path / "real").mkdir()
     (tmp_path / "real" / "log").touch()
     handler = Scripted(Trap("openat").if_argument_has(2, os.O_DSYNC), Trap("fsync"))
     with supervised(tmp_path, handler) as program:
         program.do("from hearsay.system_under_test.processes import linux")
         private = "linux.mount('none', '/', flags=linux.MS_REC_PRIVATE)"
-        if program.do(f"linux.unshare(linux.CLONE_NEWNS); {private}") != "ok":
-            pytest.skip("only root has a view of its own")
+        assert program.do(f"linux.unshare(linux.CLONE_NEWNS); {private}") == "ok"
         assert program.do(f"{view}; os.fsync(os.open('data/log', os.O_DSYNC))") == "ok"
         assert [handler.seen.get_nowait() for _ in range(2)] == [(f"{tmp_path}/real/log",)] * 2
 
@@ -179,8 +180,8 @@ def test_no_thread_or_descriptor_is_left(tmp_path: Path) -> None:
 def compiled(directory: Path, source: str, *flags: str) -> Path:
     program = directory / "program"
     command = ("cc", "-x", "c", "-", "-static", *flags, "-o", str(program))
-    if not shutil.which("cc") or subprocess.run(command, input=source.encode()).returncode:  # noqa: PLW1510
-        pytest.skip("no C compiler builds static programs here")
+    require_program("cc")
+    subprocess.run(command, input=source.encode(), check=True)
     return program
 
 
@@ -193,12 +194,13 @@ def test_a_static_child_is_supervised(tmp_path: Path) -> None:
         assert program.do(f"raise OSError(subprocess.call('{static}'), '')") == "EIO"
 
 
-@pytest.mark.skipif(os.uname().machine != "x86_64", reason="needs the calls of i386")
+@pytest.mark.deep
+@needs_x86_64
 def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
     source = 'void _start() { __asm__("mov $1, %eax; mov $0, %ebx; int $0x80"); }'
     foreign = compiled(tmp_path, source, "-nostdlib")
     if subprocess.call(foreign):
-        pytest.skip("this kernel runs no 32-bit programs")
+        pytest.skip(Expected.NEEDS_I386)
     with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
         assert program.do(f"subprocess.check_call('{foreign}')") == "ok"
         assert "32-bit program" in str(*program.failures)
@@ -210,3 +212,26 @@ def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_
         assert program.do(f"import site; site.main(); {request}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
     assert probe.unsupported_reason() is None
+
+
+@pytest.mark.parametrize(
+    "bug",
+    ["None + 1", "sys.argv[3] = 'ff' * 8", "os.kill(os.getpid(), 11)", "sys.exit(1)"],
+)
+def test_a_crash_of_the_trial_is_not_blamed_on_the_machine(
+    bug: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    require_supervisor()
+    program = probe._PROBE_PROGRAM.replace("install_filter(", f"{bug}; install_filter(")
+    monkeypatch.setattr(probe, "_PROBE_PROGRAM", program)
+    with pytest.raises(ProbeCrashed, match="trial failed"):
+        probe.unsupported_reason.__wrapped__()
+
+
+def test_a_crash_of_the_trials_supervisor_is_not_blamed_on_the_machine(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    require_supervisor()
+    monkeypatch.setattr(SystemCall, "_find_paths", None)
+    with pytest.raises(ProbeCrashed, match="TypeError"):
+        probe.unsupported_reason.__wrapped__()

@@ -13,6 +13,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.user_errors import BUNDLED_DIR, UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test import programs
+from hearsay.system_under_test.databases import zookeeper
 from hearsay.system_under_test.definition import with_settings
 
 DRIVERS = {
@@ -102,7 +103,6 @@ def test_a_program_is_found_where_debian_puts_it(
 def test_a_zookeeper_node_knows_whether_it_was_removed(
     members: str, tmp_path: Path, *, is_member: bool
 ) -> None:
-    zookeeper = pytest.importorskip("hearsay.system_under_test.databases.zookeeper")
     (tmp_path / "zoo.cfg").write_text(f"tickTime=200\ndynamicConfigFile={tmp_path}/members\n")
     (tmp_path / "members").write_text(members)
     restarted = Node(name="n0", ports={}, directory=tmp_path, starts=1)

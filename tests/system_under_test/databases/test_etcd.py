@@ -12,8 +12,10 @@ from pathlib import Path
 
 import pytest
 
+import hearsay
 from hearsay import CompareAndSet, Node, Ok, Poll, Read, Txn
 from hearsay.system_under_test.databases.etcd import Client, encode
+from tests.skips import require_program
 
 SEVEN = {"kvs": [{"value": encode(7), "mod_revision": "2"}]}
 COMMITTED = {"succeeded": True, "header": {"revision": "3"}}
@@ -95,3 +97,11 @@ def test_an_error_or_a_broken_answer_gives_no_outcome(
 ) -> None:
     with client_of([message]) as (client, _), pytest.raises(error, match=text):
         client.call(Read("k"))
+
+
+@pytest.mark.full
+@pytest.mark.live
+def test_a_real_cluster_is_valid_under_faults(tmp_path: Path) -> None:
+    require_program("etcd")
+    done = hearsay.run("etcd", faults="partition,kill,pause", time=15, seed=1, store=tmp_path)
+    assert done, done

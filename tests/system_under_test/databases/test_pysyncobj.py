@@ -5,9 +5,12 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.processes import ROOT, TIMEOUT_S
 
 
+@pytest.mark.deep
 def test_the_reproduction_shows_an_acknowledged_write_that_no_node_holds() -> None:
     script = ROOT / "docs" / "findings" / "pysyncobj_stale_commit.py"
     done = subprocess.run(

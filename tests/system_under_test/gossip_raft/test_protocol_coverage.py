@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[2]
 TRANSCRIPTS: Final = {
@@ -466,11 +468,11 @@ def rules_of_the_protocol() -> Iterator[str]:
 def functions_below(directory: Path) -> Iterator[str]:
     """Yield the names of all top-level functions in the ``test_*.py`` files below ``directory``.
 
-    Skip tests that are marked ``deep``, because an ordinary test run leaves them out.
+    Skip tests that are marked ``deep`` or ``full``, because an ordinary test run leaves them out.
     """
     for file in directory.rglob("test_*.py"):
         for definition in file.read_text().split("\n\n\n"):
-            if "@pytest.mark.deep" not in definition:
+            if not re.search(r"@pytest\.mark\.(deep|full)", definition):
                 yield from re.findall(r"^(?:async )?def (\w+)", definition, re.MULTILINE)
 
 
@@ -478,6 +480,7 @@ def test_every_rule_of_the_protocol_has_its_tests() -> None:
     assert list(GUARDS) == list(rules_of_the_protocol())
 
 
+@pytest.mark.cpu_allowance(2)
 def test_they_are_there() -> None:
     transcripts = {
         f"{name}/{path.stem}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.system_under_test.hosts.allowed import require_hosts
+from tests.skips import require_hosts
 
 
 @pytest.fixture(autouse=True)

@@ -17,7 +17,7 @@ import pytest
 
 import hearsay
 from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
-from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.errors import BadInput, EnvironmentFailure, ProbeCrashed
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.histories.op import ProcessId
@@ -26,6 +26,7 @@ from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.switch.hosts import HostNetwork, hosts_unsupported_reason
 from hearsay.runs.pool import imap_unordered
+from hearsay.system_under_test.hosts import isolation
 from hearsay.system_under_test.hosts.host import HARNESS, on_host, run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import call_in_namespaces
 from hearsay.system_under_test.processes import linux
@@ -33,6 +34,7 @@ from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import UserThread
 from tests.commands import hearsay_here
 from tests.processes import TIMEOUT_S, python
+from tests.skips import needs_root, require_hosts
 
 N0 = NodeId("n0")
 NOBODY = 65534
@@ -86,6 +88,7 @@ def inside(main: Callable[[], Coroutine[Any, Any, object]]) -> object:
     return call_in_namespaces(lambda _: run_in_host_loop(main()))
 
 
+@pytest.mark.cpu_allowance(3)
 def test_nodes_serve_udp_on_their_own_hosts_and_only_clients_are_cut_off(tmp_path: Path) -> None:
     links = [Link(CLIENTS, N0), Link(N0, CLIENTS)]
 
@@ -127,6 +130,7 @@ async def where_in_thread() -> str:
     return await asyncio.to_thread(where)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("never_blocks", [False, True])
 def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks: bool) -> None:
     async def main() -> object:
@@ -159,12 +163,14 @@ def broadcast(_: object = None) -> object:
     return inside(main)
 
 
+@pytest.mark.deep
 def test_networks_side_by_side_have_the_same_addresses() -> None:
     with ThreadPoolExecutor() as pool:
         assert list(pool.map(broadcast, range(2))) == [(b"hello", os.getuid())] * 2
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="all other tests are unprivileged already")
+@pytest.mark.deep
+@needs_root
 def test_unprivileged_user_gets_hosts_and_stays_that_user() -> None:
     def as_nobody(_: int) -> object:
         tempfile.tempdir = "/tmp"  # noqa: S108  Root's own may be closed to others.
@@ -172,9 +178,8 @@ def test_unprivileged_user_gets_hosts_and_stays_that_user() -> None:
         os.setuid(NOBODY)
         return hosts_unsupported_reason.__wrapped__() or broadcast()
 
+    require_hosts(NOBODY)
     ((_, answer),) = imap_unordered(as_nobody, [0], jobs=2)
-    if isinstance(answer, str) and "Operation not permitted" in answer:
-        pytest.skip(answer)
     assert answer == (b"hello", NOBODY)
 
 
@@ -280,3 +285,9 @@ def test_command_shows_the_mistake_of_a_system_on_hosts(tmp_path: Path) -> None:
 class Commandless(Servers):
     def command(self, node: Node) -> list[str]:
         return [str(node.port("peer"))]
+
+
+def test_a_wrong_system_call_is_not_blamed_on_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(isolation, "_NAMESPACES", -1)
+    with pytest.raises(ProbeCrashed, match="Invalid argument"):
+        hosts_unsupported_reason.__wrapped__()

@@ -52,6 +52,7 @@ def test_events_and_answer_reach_a_caller_in_any_thread() -> None:
     assert heard == [1, 2]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "error", [BadInput("no"), UnwritableHistory("journal", "full"), OSError(28, "full", "file")]
 )
@@ -64,6 +65,7 @@ def test_error_arrives_as_it_was_raised(error: Exception) -> None:
     assert str(raised.value) == str(error)
 
 
+@pytest.mark.deep
 def test_error_that_cannot_be_pickled_arrives_with_its_traceback() -> None:
     class Local(Exception): ...
 
@@ -74,6 +76,7 @@ def test_error_that_cannot_be_pickled_arrives_with_its_traceback() -> None:
         call_in_namespaces(fail)
 
 
+@pytest.mark.deep
 def test_death_of_the_worker_is_trouble_of_the_environment() -> None:
     with pytest.raises(EnvironmentFailure, match="killed by SIGKILL"):
         call_in_namespaces(lambda _: os.kill(os.getpid(), signal.SIGKILL))
@@ -81,6 +84,7 @@ def test_death_of_the_worker_is_trouble_of_the_environment() -> None:
         call_in_namespaces(lambda _: os._exit(0))
 
 
+@pytest.mark.deep
 def test_ctrl_c_reaches_the_worker_instead_of_the_caller() -> None:
     def outlive(notify: Notify) -> str:
         signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -95,6 +99,7 @@ def test_ctrl_c_reaches_the_worker_instead_of_the_caller() -> None:
     assert signal.getsignal(signal.SIGINT) is before
 
 
+@pytest.mark.deep
 def test_orphans_are_reaped() -> None:
     def leave_orphan(_: Notify) -> None:
         subprocess.run(["/bin/sh", "-c", "true &"], check=True)
@@ -127,6 +132,7 @@ call_in_namespaces(work, lambda event: print(event, flush=True))
 """
 
 
+@pytest.mark.deep
 def test_nothing_outlives_a_killed_caller() -> None:
     command = [sys.executable, "-c", CALLER]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE) as caller:

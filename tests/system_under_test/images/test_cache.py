@@ -16,9 +16,8 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.system_under_test.images.cache import load_image
 from tests.system_under_test.images.shell_image import build_image
 
-pytestmark = pytest.mark.deep
 
-
+@pytest.mark.deep
 def test_every_form_of_an_image_is_unpacked_into_one_folder_once(
     archive: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -33,6 +32,7 @@ def test_every_form_of_an_image_is_unpacked_into_one_folder_once(
     assert shares == [0, 1 / 3, 2 / 3]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "damage",
     [lambda _: b"", lambda it: it[:99_999], lambda it: it[:99_999] + b"damage" + it[100_005:]],
@@ -46,21 +46,25 @@ def test_a_damaged_archive_leaves_nothing_in_the_cache(
     assert not list(archive.parent.glob("images/*/"))
 
 
+@pytest.mark.deep
 def test_a_compressed_archive_is_recognized(archive: Path) -> None:
     archive.write_bytes(gzip.compress(archive.read_bytes()))
     with pytest.raises(BadInput, match="gunzip"):
         load_image(str(archive))
 
 
+@pytest.mark.deep
 def test_the_user_can_delete_every_folder(archive: Path) -> None:
     assert Path(load_image(str(archive)).root, "data/sealed").stat().st_mode & stat.S_IWUSR
 
 
+@pytest.mark.deep
 def test_an_image_for_another_processor_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadInput, match="is for linux/s390x"):
         load_image(str(build_image(tmp_path, "--architecture=s390x")))
 
 
+@pytest.mark.deep
 def test_a_bare_name_is_not_fetched() -> None:
     with pytest.raises(BadInput, match="docker://NAME:TAG"):
         load_image("etcd:3.5")

@@ -22,7 +22,7 @@ from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
 from hearsay.system_under_test.images.cache import load_image
 from tests.commands import command, hearsay_here
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 from tests.system_under_test.images import shell_image
 from tests.system_under_test.images.shell_image import SERVE, Shell, build_image
 

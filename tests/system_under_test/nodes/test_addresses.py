@@ -57,6 +57,7 @@ class KnowsItself(System):
         raise NotImplementedError
 
 
+@pytest.mark.deep
 async def test_a_node_finds_itself_at_each_start(tmp_path: Path) -> None:
     async with LiveSystem(KnowsItself(), 1, tmp_path, random.Random(1)) as system:
         await system.nodes.kill(*system.names)
@@ -84,6 +85,7 @@ class Bypassing(System):
             assert order.recv(1) == b"!"
 
 
+@pytest.mark.deep
 async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) -> None:
     user_system = Bypassing()
     async with LiveSystem(user_system, 3, tmp_path, random.Random(1)) as system:

@@ -18,7 +18,8 @@ from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.linux import call_libc
 from hearsay.system_under_test.system import Client, System
-from tests.processes import ROOT, wait_until_dead
+from tests.processes import ROOT, python, wait_until_dead
+from tests.skips import needs_root
 
 pytestmark = pytest.mark.live
 
@@ -88,6 +89,7 @@ def run_of(program: str, path: Path) -> tuple[LiveSystem, str]:
     return LiveSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("program", "message"),
     [
@@ -95,7 +97,7 @@ def run_of(program: str, path: Path) -> tuple[LiveSystem, str]:
         pytest.param(
             CHANGES_USER + "import sys; sys.exit('no rights')",
             "ended with exit code 1; see .*no rights",
-            marks=pytest.mark.skipif(os.getuid() != 0, reason="only root changes its user"),
+            marks=needs_root,
         ),
         (GOES_INTO_THE_BACKGROUND + WAITS, "exit code 0; see .*a node must stay in the foreground"),
         (STARTS_OTHERS + WAITS, r"was not ready within 2 s: nothing listens on 127\.0\.0\.1:"),
@@ -126,6 +128,7 @@ async def test_a_node_that_listens_on_a_port_of_its_own_choice_gets_a_hint(tmp_p
         await system.__aenter__()
 
 
+@pytest.mark.deep
 async def test_a_child_without_session_and_environment_ends_with_its_node(tmp_path: Path) -> None:
     system, mark = run_of(HIDES_A_CHILD, tmp_path)
     with pytest.raises(ProcessFailed, match="what it had started was killed"):
@@ -133,6 +136,7 @@ async def test_a_child_without_session_and_environment_ends_with_its_node(tmp_pa
     assert list(survivors(mark)) == []
 
 
+@pytest.mark.cpu_allowance(1)
 async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
     system, mark = run_of(STARTS_OTHERS + LISTENS, tmp_path)
     async with system:
@@ -144,6 +148,7 @@ async def test_children_of_a_node_end_with_it(tmp_path: Path) -> None:
     assert list(survivors(mark)) == []
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("path", [None, "mine"])
 async def test_a_node_gets_the_users_python_path_and_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str | None
@@ -156,6 +161,7 @@ async def test_a_node_gets_the_users_python_path_and_no_other(
         assert system.nodes.root_pids()
 
 
+@pytest.mark.deep
 async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: Path) -> None:
     def creators() -> list[int]:
         rows = Path("/proc/sysvipc/shm").read_text().splitlines()[1:]
@@ -175,6 +181,7 @@ async def test_system_v_memory_goes_with_the_killed_node_that_made_it(tmp_path: 
         call_libc("shmctl", ours, launcher.IPC_RMID, 0)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("user", ["", CHANGES_USER] if os.getuid() == 0 else [""])
 def test_nothing_survives_a_harness_that_is_killed(tmp_path: Path, user: str) -> None:
     program = HIDES_A_CHILD + user + STARTS_OTHERS + LISTENS
@@ -203,3 +210,8 @@ asyncio.run(main())
         process.send_signal(signal.SIGKILL)
     wait_until_dead(*found)
     assert list(survivors(mark)) == []
+
+
+def test_the_launcher_imports_nothing_heavy() -> None:
+    program = "import sys, hearsay.system_under_test.nodes.launcher; print(*sys.modules)"
+    assert not {"asyncio", "msgspec"} & set(python("-c", program).split())

@@ -87,6 +87,7 @@ class Sharded(Together, Replicated):
         return str(shard)
 
 
+@pytest.mark.deep
 async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Path) -> None:
     async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
         await undo(await inject(Kill(All()), system.controls, random.Random(1)), system.controls)
@@ -94,6 +95,7 @@ async def test_nodes_that_wait_for_each_other_restart_side_by_side(tmp_path: Pat
         assert [node.starts for node in system.nodes.all] == [2, 2]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("is_killed_again", [False, True])
 async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_killed_again: bool
@@ -115,6 +117,7 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
     assert deaths == []
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("contact", Contact)
 async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: Contact) -> None:
     async with LiveSystem(Sharded(), 3, tmp_path, random.Random(1), routing=contact) as system:
@@ -130,6 +133,7 @@ async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: C
         )
 
 
+@pytest.mark.deep
 async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> None:
     class Coloured(Together):
         def command(self, node: Node) -> Any:
@@ -142,6 +146,7 @@ async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> Non
     assert (node.directory / "seen").read_text() == f"0 {node.trace}\n1 {node.trace}\n"
 
 
+@pytest.mark.deep
 async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Path) -> None:
     given: dict[str, tuple[Node, Sequence[Node]]] = {}
 
@@ -204,6 +209,7 @@ def test_wrong_roles_and_limits_are_refused(
         nodes_of(typed, type("Wrong", (Sharded,), attributes)())
 
 
+@pytest.mark.cpu_allowance(2)
 async def test_no_node_outlives_another_when_all_are_killed(tmp_path: Path) -> None:
     meeting = threading.Barrier(2)
 
@@ -231,6 +237,7 @@ class Bootstrapped(Together):
         self.asked.append(f"bootstrap of {len(nodes)}")
 
 
+@pytest.mark.deep
 async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_path: Path) -> None:
     own = Bootstrapped()
     async with LiveSystem(own, 2, tmp_path, random.Random(1)) as system:
@@ -245,6 +252,7 @@ async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_p
         assert (own.asked[0], sorted(own.asked[1:])) == ("bootstrap of 2", ["n0", "n1"])
 
 
+@pytest.mark.deep
 async def test_a_slow_first_start_extends_the_limits_after_faults(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -267,6 +275,7 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
         assert not own.asked
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("is_stranded", [False, True])
 async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
@@ -290,6 +299,7 @@ async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
         assert ("bootstrap" in summary) == is_stranded
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("goodbye", "outcome"), [("lost my donor", "restart"), ("oops", "crash")])
 async def test_only_an_exit_by_design_is_followed_by_a_restart(
     tmp_path: Path, goodbye: str, outcome: str

@@ -44,6 +44,7 @@ class Recovering(System):
         return self.refusals_left == 0
 
 
+@pytest.mark.cpu_allowance(2)
 async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
     recovering = Recovering()
     async with LiveSystem(recovering, 1, tmp_path, random.Random(1)) as system:
@@ -54,6 +55,7 @@ async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
         assert recovering.refusals_left == 0
 
 
+@pytest.mark.deep
 async def test_a_node_that_never_recovers_does_not_stop_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -67,6 +69,7 @@ async def test_a_node_that_never_recovers_does_not_stop_the_run(
         assert recovering.refusals_left > 0
 
 
+@pytest.mark.deep
 async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
     class Misled(Recovering, Replicated):
         def leader(self, nodes: Sequence[Node]) -> str:
@@ -88,6 +91,7 @@ class Scripted(Recovering):
         return [sys.executable, "-c", self.script, str(node.port())]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("script", "message"),
     [
@@ -110,6 +114,7 @@ async def test_a_node_that_ends_before_the_run_says_why(
     assert "earlier process" not in str(failed.value)
 
 
+@pytest.mark.deep
 async def test_the_end_of_a_fault_says_if_the_node_died_while_starting(tmp_path: Path) -> None:
     scripted, kill = Scripted(LISTENS), Kill(All())
     scripted.refusals_left = 0

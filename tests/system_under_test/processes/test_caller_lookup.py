@@ -26,6 +26,7 @@ else:
 """
 
 
+@pytest.mark.deep
 def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]

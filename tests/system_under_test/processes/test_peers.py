@@ -12,6 +12,7 @@ from socket import AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM
 import pytest
 
 from hearsay.nemesis.links.proxy.peers import connected_pairs
+from tests.skips import Expected
 
 pytestmark = pytest.mark.live
 
@@ -62,7 +63,9 @@ def test_a_connection_is_found_even_before_it_is_accepted(
         try:
             server.bind((listens, 0))
         except OSError:
-            pytest.skip(f"this machine has no address {listens}")
+            if server.family == AF_INET6:
+                pytest.skip(Expected.NEEDS_IPV6)
+            raise
         if kind == SOCK_STREAM:
             server.listen()
         near.connect((dials, server.getsockname()[1]))

@@ -15,6 +15,7 @@ import pytest
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import ProcessControlError
 from hearsay.system_under_test.processes.tree import TreeProcess
+from tests.skips import Expected
 
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
 FAMILY = """
@@ -91,7 +92,7 @@ def test_a_process_that_has_ended_has_no_tree_and_its_number_is_not_signalled() 
     tree.send_signal([TreeProcess(os.getpid(), start_ticks=0)], signal.SIGKILL)
 
 
-@pytest.mark.skipif(os.geteuid() == 0, reason="root may signal everybody")
+@pytest.mark.skipif(os.geteuid() == 0, reason=Expected.NEEDS_OTHER_USER)
 def test_a_process_that_is_not_ours_is_an_error_that_names_it() -> None:
     (init,) = tree.list_tree(1)[:1]
     with pytest.raises(ProcessControlError, match="SIGCONT to process 1 "):

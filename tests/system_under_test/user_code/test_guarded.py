@@ -518,10 +518,12 @@ print("ended")
 """
 
 
+@pytest.mark.deep
 def test_code_that_swallows_every_cancellation_keeps_no_process_from_ending() -> None:
     assert python("-c", DEAF) == "ended\n"
 
 
+@pytest.mark.deep
 async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_blocked(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -265,6 +265,7 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
     )
 
 
+@pytest.mark.deep
 def test_the_prefix_is_found_among_crashed_operations() -> None:
     case = Case(ops=1_000, clients=10, crashed=0.01, fault=Fault.STALE)
     verdict = check(object_history(case, seed=1), CasRegister())
@@ -303,6 +304,7 @@ def test_without_time_left_the_evidence_is_larger_but_true() -> None:
     assert "nothing wrote 1 again" in verdict.anomalies[0].explanation
 
 
+@pytest.mark.deep
 def test_two_holders_are_found_among_many_who_took_turns() -> None:
     lines = []
     for turn in range(200):
@@ -512,6 +514,7 @@ def test_a_failed_append_whose_element_was_read_is_part_of_the_evidence() -> Non
     assert (anomaly.evidence, anomaly.culprit) == ((0, 1), 1)
 
 
+@pytest.mark.deep
 def test_where_no_message_fits_it_says_who_can_have_written_what_was_seen() -> None:
     case = Case(ops=1_000, clients=10, fault=Fault.MIXED_UP)
     verdict = check(object_history(case, seed=3), CasRegister())
@@ -551,6 +554,7 @@ def test_a_stale_text_among_repeated_values_is_shown_with_three_operations() -> 
     assert verdict.anomalies[0].evidence == (0, 602, 603)
 
 
+@pytest.mark.deep
 def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     calls = [f"add x {n % 12}" for n in range(600)]
     lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]

@@ -66,6 +66,7 @@ def system_of(workflow: str | Path = WORKFLOW) -> str:
     return str(noxfile.parent / campaign["matrix"][0]["system"])
 
 
+@pytest.mark.deep
 def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
     write_nightly(None)
     nightly = runpy.run_path("noxfile.py")["nightly"]
@@ -103,6 +104,7 @@ def test_a_deterministic_job_builds_and_caches_the_kernel_before_its_campaign() 
     assert tomllib.loads(Path("nightly.toml").read_text())["matrix"][0]["deterministic"] is True
 
 
+@pytest.mark.deep
 def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

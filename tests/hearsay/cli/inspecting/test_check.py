@@ -240,6 +240,7 @@ TRANSACTIONS = """
 """
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("text", "workload", "without"),
     [(OBJECT, None, NEVER_NEEDED + NOT_FOR_OBJECTS), (TRANSACTIONS, "append", NEVER_NEEDED)],

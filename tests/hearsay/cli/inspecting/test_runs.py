@@ -128,6 +128,7 @@ def test_malformed_moment_is_refused(text: str) -> None:
         parse_time_bound("--since", text)
 
 
+@pytest.mark.deep
 def test_a_search_says_when_the_store_is_large(
     store: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

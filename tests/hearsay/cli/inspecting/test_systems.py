@@ -18,6 +18,7 @@ from hearsay.planning.system_file import load_system
 from hearsay.runs.system_table import SYSTEMS
 
 
+@pytest.mark.deep
 def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture[str]) -> None:
     show_systems(None, as_json=False)
     lines = capsys.readouterr().out.splitlines()

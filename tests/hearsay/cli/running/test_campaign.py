@@ -107,7 +107,7 @@ def check_complete(tmp_path: Path) -> None:
     assert {run.name for run in kept} == spoken_of
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("sent", [signal.SIGKILL, signal.SIGTERM])
 def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
     tmp_path: Path, sent: signal.Signals
@@ -128,7 +128,7 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
     check_complete(tmp_path)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_the_same_command_begins_afresh_since_the_system_may_have_changed(tmp_path: Path) -> None:
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--jobs", "2", "--store", tmp_path / "runs")
@@ -138,7 +138,7 @@ def test_the_same_command_begins_afresh_since_the_system_may_have_changed(tmp_pa
     assert len(list((tmp_path / "runs" / "campaigns" / "small").iterdir())) == 2
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_campaigns_at_the_same_time_do_not_disturb_each_other(tmp_path: Path) -> None:
     file = written(tmp_path, 'keep = "all"\n' + SIMULATED.replace("0..2", "0"))
     arguments = ("campaign", file, "--jobs", "1", "--store", tmp_path / "runs")

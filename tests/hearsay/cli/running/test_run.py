@@ -21,6 +21,7 @@ from tests.commands import hearsay_here
 from tests.processes import ROOT
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("open_report", [True, False])
 def test_only_the_last_report_is_opened_and_only_if_requested(
     tmp_path: Path,
@@ -102,6 +103,7 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
     assert [path.name for path in node.iterdir()] == ["server.log"]
 
 
+@pytest.mark.deep
 def test_as_json_only_the_result_goes_to_standard_output(tmp_path: Path) -> None:
     options = ("--faults", "none", "--time", "1", "--seed", "7", "--nodes", "1", "--rate", "200")
     done = hearsay_here("run", *options, "--json", "--store", tmp_path)
@@ -109,3 +111,11 @@ def test_as_json_only_the_result_goes_to_standard_output(tmp_path: Path) -> None
     assert (message["seed"], message["verdict"]) == (7, "valid"), done
     assert message["operations"]["ok"] > 0
     assert "Valid: " in done.stderr
+
+
+@pytest.mark.live
+@pytest.mark.cpu_allowance(20)
+def test_the_built_in_cluster_is_valid_under_faults(tmp_path: Path) -> None:
+    options = ("--faults", "partition,kill", "--time", "5", "--seed", "1", "--rate", "50")
+    done = hearsay_here("run", *options, "--store", tmp_path)
+    assert done.returncode == ExitCode.VALID, done

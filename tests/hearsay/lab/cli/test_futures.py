@@ -53,6 +53,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
     assert f"The journal is identical to that of {failed.path.name}." in exactly.stdout
 
 
+@pytest.mark.deep
 def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
     run = stored(tmp_path)
     for until, then, problem in (
@@ -71,6 +72,7 @@ def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
         run_futures(run, tmp_path, until="1", then=None, jobs=1)
 
 
+@pytest.mark.deep
 def test_a_future_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
     run = stored(tmp_path)
     record = run.read_record()
@@ -81,7 +83,7 @@ def test_a_future_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
     assert list(RunStore(tmp_path).runs()) == [run]
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
     given = {"workload": "register", "nodes": 3, "faults": ("kill",), "time_s": 4.0}
     plan = sample_plan(2, {**given, "rate_hz": 20.0, "bug": "nothing-on-disk"})

@@ -23,7 +23,7 @@ def stored(store: Path, bug: str | None) -> RunDirectory:
     return store_run(store, simulate(sample_plan(1, {**PLAIN, "bug": bug})))
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Path) -> None:
     first = stored(tmp_path, "stale-read")
     done = hearsay_here("shrink", "latest", "--store", tmp_path)
@@ -40,6 +40,7 @@ def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Pat
     assert "The journal is identical" in again.stdout, again
 
 
+@pytest.mark.deep
 def test_a_valid_run_is_nothing_to_shrink(tmp_path: Path) -> None:
     stored(tmp_path, None)
     done = hearsay_here("shrink", "latest", "--store", tmp_path)
@@ -56,6 +57,7 @@ def test_a_live_run_must_be_checked_before_it_is_shrunk(tmp_path: Path) -> None:
     assert f"not judged yet; to judge it: hearsay check {run.path}" in done.stderr
 
 
+@pytest.mark.deep
 def test_an_anomaly_that_the_run_does_not_show_is_refused(tmp_path: Path) -> None:
     stored(tmp_path, "stale-read")
     wanted = ("--anomaly", "raft: log matching")

@@ -20,7 +20,7 @@ FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")
 """Options with which a run fails quickly, whatever its seed."""
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_second_interrupt_still_reports_what_was_checked(tmp_path: Path) -> None:
     # SIGINT can arrive twice when somebody interrupts the whole process group.
     process = subprocess.Popen(
@@ -56,7 +56,7 @@ def test_second_interrupt_still_reports_what_was_checked(tmp_path: Path) -> None
     assert "Interrupted with " in message
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> None:
     # Several runs may be under way when the last failure comes.
     done = hearsay(
@@ -72,7 +72,7 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
     assert "Enough runs have failed; 99,99" in done.stdout
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) -> None:
     options = (*FAILING, "--explore", "pct", "--store", tmp_path)
     done = hearsay("simulate", "--seeds", "5", *options)

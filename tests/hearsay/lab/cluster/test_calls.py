@@ -83,6 +83,7 @@ async def request_for() -> AsyncIterator[Recorder]:
         await serving.stop(None)
 
 
+@pytest.mark.deep
 async def test_calls_that_nothing_meets_pass() -> None:
     async with request_for() as server:
         await server.impose(Lossy())

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
+
 from hearsay.analysis import messages
 from hearsay.analysis.messages import CLIENTS, Arrow, nearest_messages
 from hearsay.histories.call import Indeterminate, Ok, Write
@@ -124,6 +126,7 @@ def test_entries_of_one_instant_are_one_arrow() -> None:
     ]
 
 
+@pytest.mark.deep
 def test_of_too_many_arrows_those_near_a_moment_are_kept() -> None:
     many = [
         Arrow(departed=at, arrived=at, source="n0", target="n1", kind="vote", text="")

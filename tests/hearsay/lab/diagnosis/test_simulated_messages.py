@@ -22,12 +22,14 @@ def heard() -> tuple[SimulationResult, CapturedMessages]:
     return capture(PLAN, [MOMENT])
 
 
+@pytest.mark.deep
 def test_listening_changes_nothing(heard: tuple[SimulationResult, CapturedMessages]) -> None:
     alone = simulate(PLAN)
     assert heard[0].events == alone.events
     assert heard[0].traces == alone.traces
 
 
+@pytest.mark.deep
 def test_messages_near_the_moment_are_heard_and_no_others(
     heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:
@@ -42,6 +44,7 @@ def test_messages_near_the_moment_are_heard_and_no_others(
     }
 
 
+@pytest.mark.deep
 def test_every_pull_goes_to_the_source_that_the_node_recorded(
     heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:

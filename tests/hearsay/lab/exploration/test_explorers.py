@@ -16,12 +16,13 @@ from hearsay.lab.simulated.plan import read_plan
 from hearsay.lab.simulated.run import simulate
 from tests.hearsay.lab.simulated.determinism import lines
 from tests.hearsay.stored import store_run
-from tests.sampling import deep_after
+from tests.tiers import full_after
 
 FRESH = partial(sample_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
 
 
-@pytest.mark.parametrize("seed", deep_after(2, range(20)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", full_after(2, range(20)))
 def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     seed: int, tmp_path: Path
 ) -> None:
@@ -39,6 +40,7 @@ def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path
         read_plan(run)
 
 
+@pytest.mark.deep
 def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
     plan = next(
         plan

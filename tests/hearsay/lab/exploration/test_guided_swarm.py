@@ -19,7 +19,7 @@ from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
-from tests.sampling import deep_after
+from tests.tiers import full_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 
 pytestmark = pytest.mark.deep
@@ -89,7 +89,7 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
 
 @pytest.mark.parametrize(
     ("bug", "checker"),
-    deep_after(
+    full_after(
         1,
         [
             ("old-news-postpones", "availability: no leader"),

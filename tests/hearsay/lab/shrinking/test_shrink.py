@@ -61,8 +61,6 @@ from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run
 from tests.zoo.command import SHRUNK
 
-pytestmark = pytest.mark.deep
-
 
 @cache
 def planted() -> SimulationResult:
@@ -130,6 +128,7 @@ def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> TimedFault
     return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
 
 
+@pytest.mark.full
 def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails() -> None:
     calls = [event for event in planted().events if isinstance(event, Invoked)]
     assert len(calls) >= 300
@@ -144,6 +143,7 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     assert not regression.fails_on_correct_nodes()
 
 
+@pytest.mark.deep
 def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -> None:
     first = fault(2_000, 1_500, Kill(Leader()))
     triggers = BecomesLeader(), Restarts(after_ns=Nanos(50 * MS)), Restarts(count=9)
@@ -164,6 +164,7 @@ def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -
     assert pause == fault(3_550, 1_500, Pause(Named((NodeId(began[0].nodes[0]),))))
 
 
+@pytest.mark.deep
 def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
     best, failure = shrunk().best, shrunk().failure
     assert count_steps(padded().plan) == 14
@@ -176,6 +177,7 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
         assert failure not in failures_in(simulate(plan).verdicts(Budget()))
 
 
+@pytest.mark.deep
 def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     plan = written_down()
     end = round(plan.options.time_s * 1e9)
@@ -184,6 +186,7 @@ def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     assert again == before
 
 
+@pytest.mark.full
 def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
     plan = with_final_reads(RunOptions(seed=1, time_s=3.0, faults=(), bug="stale-read"))
     best = search_from(simulate(plan)).best
@@ -193,6 +196,7 @@ def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
     assert len(describe_steps(best)) == 2
 
 
+@pytest.mark.deep
 def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
     failures = failures_in(padded().verdicts(Budget()))
     shrinking = Shrinker(
@@ -205,12 +209,14 @@ def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
     assert regression_of(shrinking.best, shrinking.failure).fails()
 
 
+@pytest.mark.deep
 def test_a_shrunk_run_is_stored_and_read_again(tmp_path: Path) -> None:
     best = shrunk().best
     run = store_run(tmp_path, simulate(best))
     assert read_plan(run) == best
 
 
+@pytest.mark.deep
 def test_a_record_of_before_there_were_scripts_is_still_read(tmp_path: Path) -> None:
     plan = planted().plan
     run = store_run(tmp_path, planted())
@@ -220,6 +226,7 @@ def test_a_record_of_before_there_were_scripts_is_still_read(tmp_path: Path) -> 
     assert read_plan(run) == plan
 
 
+@pytest.mark.deep
 def test_a_regression_test_holds_its_plan_and_says_what_happens(tmp_path: Path) -> None:
     made = regression_of(shrunk().best, shrunk().failure)
     path = tmp_path / "shrunk.json"
@@ -232,6 +239,7 @@ def test_a_regression_test_holds_its_plan_and_says_what_happens(tmp_path: Path) 
         assert line in pytest_file(made, path.name)
 
 
+@pytest.mark.deep
 def test_a_regression_test_that_is_none_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "shrunk.json"
     with pytest.raises(BadInput, match="No such file"):
@@ -241,6 +249,7 @@ def test_a_regression_test_that_is_none_is_refused(tmp_path: Path) -> None:
         read_regression(path)
 
 
+@pytest.mark.deep
 def test_the_steps_list_faults_and_calls_in_the_order_of_time() -> None:
     plan = small(
         call(300, 1, Write("k0", 1)), faults=(fault(200, 500, Isolate(Named((NodeId("n0"),)))),)
@@ -251,6 +260,7 @@ def test_the_steps_list_faults_and_calls_in_the_order_of_time() -> None:
     )
 
 
+@pytest.mark.deep
 def test_keys_and_values_are_named_in_the_order_of_their_first_use() -> None:
     plan = small(
         call(1, 0, Write("k17", 40)),
@@ -264,11 +274,13 @@ def test_keys_and_values_are_named_in_the_order_of_their_first_use() -> None:
     ]
 
 
+@pytest.mark.deep
 def test_plain_names_do_not_make_the_final_reads_blame_correct_nodes() -> None:
     plan = with_final_reads(RunOptions(seed=1, workload="append", time_s=2.0, rate_hz=5.0))
     assert isinstance(simulate(normalize_names(plan)).verdict(Budget()), Valid)
 
 
+@pytest.mark.deep
 def test_times_come_nearer_and_become_round_in_their_order() -> None:
     kill = Kill(Named((NodeId("n1"),)))
     plan = small(call(1234, 0, Read("k")), faults=(fault(2345, 1111, kill),))
@@ -278,6 +290,7 @@ def test_times_come_nearer_and_become_round_in_their_order() -> None:
     assert event_times_ns(round_times(plan, 100 * MS))[:3] == (1200 * MS, 2300 * MS, 3500 * MS)
 
 
+@pytest.mark.deep
 def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     kill = Kill(Named((NodeId("n1"), NodeId("n4"))))
     fewer = with_nodes(small(faults=(fault(1000, 1000, kill),)), 3)
@@ -285,6 +298,7 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
     assert [step.fault for step in faults_of(fewer)] == [Kill(Named((NodeId("n1"),)))]
 
 
+@pytest.mark.deep
 def test_a_power_loss_becomes_a_kill_if_that_suffices() -> None:
     plan = read_regression(SHRUNK / "nothing-on-disk.json").plan
     harsher = [replace(step, fault=PowerLoss(All(), torn=True)) for step in faults_of(plan)]
@@ -305,6 +319,7 @@ def test_a_failure_with_another_signature_is_none() -> None:
     assert not msgspec.structs.replace(regression, kind="log matching").fails()
 
 
+@pytest.mark.deep
 def test_whom_a_settled_run_blames_is_reported_once() -> None:
     found = failures_in(planted().verdicts(Budget()))
     assert len(found) == len(set(found))

@@ -38,6 +38,7 @@ def past(simulated: SimulationResult, until: int = MOMENT) -> list[bytes]:
     return [*map(encode_event, earlier), *map(encode_event, traced)]
 
 
+@pytest.mark.deep
 def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
     for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
         plan = sample_plan(seed, {"time_s": 5.0})
@@ -51,11 +52,13 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
         assert len({tuple(lines(simulated)) for simulated in (first, one, other)}) == 3
 
 
+@pytest.mark.cpu_allowance(1)
 def test_the_same_seed_gives_the_same_future() -> None:
     plan = branch(sample_plan(0, SMALL), MOMENT, 7)
     assert list(lines(simulate(plan))) == list(lines(simulate(plan)))
 
 
+@pytest.mark.deep
 def test_a_future_can_branch_again_later_or_earlier() -> None:
     plan = sample_plan(0, SMALL)
     future = branch(plan, MOMENT, 7)
@@ -64,6 +67,7 @@ def test_a_future_can_branch_again_later_or_earlier() -> None:
     assert branch(later, MOMENT - SECOND, 9) == branch(plan, MOMENT - SECOND, 9)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.deep)])
 def test_correct_nodes_have_no_failing_future(futures: int) -> None:
     plan = sample_plan(2, {**SMALL, "time_s": 4.5})
@@ -72,7 +76,7 @@ def test_correct_nodes_have_no_failing_future(futures: int) -> None:
         assert isinstance(verdict, Valid), f"seed {seed}"
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
     plan = sample_plan(2, {**SMALL, "bug": "minority-commit"})
     assert isinstance(simulate(plan).verdict(Budget()), Valid)

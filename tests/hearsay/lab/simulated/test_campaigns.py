@@ -23,7 +23,6 @@ from hearsay.lab.simulated.run import SimulationResult
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 from tests.system_under_test.gossip_raft.watched import QUICK
 
@@ -75,6 +74,7 @@ def events_of(runs: Sequence[SimulationResult], kind: type[NodeEvent]) -> list[N
     ]
 
 
+@pytest.mark.cpu_allowance(5)
 def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> None:
     runs = ATTACKED.survived(4 * depth)
     faults = {e.kind for run in runs for e in run.events if isinstance(e, FaultBegan)}
@@ -88,6 +88,7 @@ def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> N
     }, faults
 
 
+@pytest.mark.cpu_allowance(4)
 def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) -> None:
     runs = WIPED.survived(4 * depth)
     assert len(events_of(runs, SnapshotInstalled)) > len(runs)
@@ -95,6 +96,7 @@ def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) ->
     assert len(recovered) > len(runs) / 2
 
 
+@pytest.mark.cpu_allowance(15)
 def test_a_cluster_survives_changes_of_its_members_under_crashes_and_partitions(
     depth: int,
 ) -> None:
@@ -107,6 +109,7 @@ def test_a_cluster_survives_changes_of_its_members_under_crashes_and_partitions(
     assert len(events_of(runs, SnapshotInstalled)) > len(runs)
 
 
+@pytest.mark.deep
 def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: int) -> None:
     runs = LEASING.survived(4 * depth)
     assert sum(
@@ -114,17 +117,15 @@ def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: 
     ) > 100 * len(runs)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "node",
-    deep_after(
-        2,
-        [
-            {"heartbeats": "plain", "shape": "star"},
-            {"shape": "star"},
-            {"children_max": 1},
-            {"children_max": 2, "depth_max": 3},
-        ],
-    ),
+    [
+        {"heartbeats": "plain", "shape": "star"},
+        {"shape": "star"},
+        {"children_max": 1},
+        {"children_max": 2, "depth_max": 3},
+    ],
     ids=["plain", "star", "line", "tree"],
 )
 def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: int) -> None:
@@ -132,7 +133,7 @@ def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: 
     replace(ATTACKED, node={"children_max": None, **node}).survived(2 * depth)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("mutant", "campaign", "symptom"),
     [

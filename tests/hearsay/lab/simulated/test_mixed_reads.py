@@ -24,7 +24,7 @@ class SharesLease(Rules):
         return self.was_called
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("reads", "rules", "is_stale"),
     [

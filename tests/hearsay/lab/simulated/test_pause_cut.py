@@ -12,7 +12,7 @@ from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_only_a_leader_that_misses_the_end_of_its_lease_answers_stale_reads() -> None:
     given: GivenOptions = {
         "workload": "register",

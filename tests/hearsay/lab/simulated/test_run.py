@@ -36,7 +36,7 @@ class NobodyLeads(Rules):
 NOBODY_LEADS = Mutant(name="nobody-leads", summary="", breaks=(), rules=NobodyLeads)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_planted() -> None:
     first, second = (
         json.loads(python("-m", "tests.hearsay.lab.simulated.determinism", PYTHONHASHSEED=seed))
@@ -45,6 +45,7 @@ def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_p
     assert [name for name in PLANTED if first[name] == second[name]] == ["nothing"]
 
 
+@pytest.mark.cpu_allowance(1)
 def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path) -> None:
     plan = sample_plan(3, {"time_s": 5.0, "rate_hz": 30.0})
     simulated = simulate(plan)
@@ -61,6 +62,7 @@ def test_a_live_run_has_no_plan_that_decides_it(tmp_path: Path) -> None:
         read_plan(RunStore(tmp_path).create(record))
 
 
+@pytest.mark.deep
 def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
     for seed in range(50):
         free, fixed = sample_plan(seed, {}), sample_plan(seed, {"concurrency": 3})
@@ -69,6 +71,7 @@ def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
         assert fixed.schedule == free.schedule
 
 
+@pytest.mark.deep
 def test_seeds_switch_features_off_as_well_as_on() -> None:
     plans = [sample_plan(seed, {}) for seed in range(200)]
     assert {plan.options.nodes for plan in plans} == {3, 4, 5, 6, 7}
@@ -81,6 +84,7 @@ def test_seeds_switch_features_off_as_well_as_on() -> None:
     assert {plan.simulation.network.link_noise.is_zero for plan in plans} == {True, False}
 
 
+@pytest.mark.deep
 def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
     # Some plans must still be demanding, with small batches, slow disks and short time-outs.
     plans = [sample_plan(seed, {}) for seed in range(200)]
@@ -95,6 +99,7 @@ def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
     assert min(plan.options.operation_timeout_ms for plan in plans) == 500
 
 
+@pytest.mark.deep
 def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_enough_now() -> None:
     # With this seed, replacing a node used to last until the end of the run: a partition blocked
     # the replacement, and was due to be undone only after it.
@@ -104,6 +109,7 @@ def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_eno
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
 
 
+@pytest.mark.deep
 def test_every_seed_leaves_its_cluster_time_without_faults() -> None:
     # Undoing a fault may have to wait for a membership change. In such a plan, only the time
     # before the first fault is certain to be free of faults.
@@ -128,6 +134,7 @@ def test_every_seed_leaves_its_cluster_time_without_faults() -> None:
     assert waiting > 10
 
 
+@pytest.mark.deep
 def test_correct_nodes_pass_whatever_a_seed_draws_and_faults_do_occur(depth: int) -> None:
     kinds = set()
     for seed in range(5 * depth):
@@ -137,6 +144,7 @@ def test_correct_nodes_pass_whatever_a_seed_draws_and_faults_do_occur(depth: int
     assert len(kinds) > 5, kinds
 
 
+@pytest.mark.deep
 def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(depth: int) -> None:
     given = {"workload": "register", "faults": ("membership", "kill"), "time_s": 10.0}
     removed = added = valid = 0
@@ -154,6 +162,7 @@ def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(dept
     assert valid >= 0.9 * 5 * depth
 
 
+@pytest.mark.deep
 def test_a_cluster_without_a_majority_never_settles_and_says_who_lacks_what() -> None:
     # A bug keeps every node from leading. The run must not pass just because it broke no safety
     # rule.

@@ -48,6 +48,7 @@ class FaultFreeCluster(ClusterMachine):
         self._inject(Isolate(Leader()), seed=0)
 
 
+@pytest.mark.deep
 @pytest.mark.hypothesis
 def test_correct_nodes_bear_whatever_happens() -> None:
     examples = max(10, settings().max_examples // 3)
@@ -60,7 +61,7 @@ class MinorityCommits(FaultFreeCluster):
     nodes = CATALOGUE["minority-commit"]
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("phases", "steps_max"),
     [

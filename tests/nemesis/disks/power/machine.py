@@ -21,7 +21,7 @@ from hearsay.nemesis.supervisor.handler import Decision, Handler, SyscallResult
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.processes import ROOT, TIMEOUT_S
-from tests.supervised import require_supervisor
+from tests.skips import require_supervisor
 
 # Not ``preexec_fn``: that runs gRPC's fork handlers, which abort if another test has used gRPC.
 _LAUNCHER = """

@@ -16,12 +16,12 @@ from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.supervisor.probe import unsupported_reason
 from hearsay.nemesis.target import All
 from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in
 from tests.nemesis.disks.test_damage import ELEMENTS, SYSTEM, Watched, sets
 from tests.processes import ROOT
+from tests.skips import require_supervisor
 from tests.system_under_test.gossip_raft.runtime.disk.test_storage import Opened
 from tests.system_under_test.sets_on_disk import system as on_disk
 
@@ -32,8 +32,7 @@ OUTAGE = PowerLoss(All())
 
 @pytest.fixture(autouse=True)
 def _supervisor() -> None:
-    if (reason := unsupported_reason()) is not None:
-        pytest.skip(reason)
+    require_supervisor()
 
 
 @pytest.mark.live

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,6 +17,7 @@ from hearsay.nemesis.supervisor.handler import SyscallResult
 from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
+from tests.skips import needs_x86_64, require_program
 
 _MAPPED = "import mmap; f = synced('a', b'....'); m = mmap.mmap(f, 4); m[:2] = b'AA'; "
 
@@ -146,6 +146,7 @@ def test_exactly_what_was_synced_survives(machine: Machine, pattern: str) -> Non
     assert machine.files() == {"old": b"old", **survivors}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("sync", ["sync()", "libc().syncfs(f)"])
 def test_a_sync_of_everything_counts_for_many_files(machine: Machine, sync: str) -> None:
     machine.run(f"for n in range(50): f = new(str(n), b'A')\n{sync}; write(f, b'x')")
@@ -153,7 +154,7 @@ def test_a_sync_of_everything_counts_for_many_files(machine: Machine, sync: str)
     assert set(machine.files().values()) == {b"A", b"old"}
 
 
-@pytest.mark.skipif(os.uname().machine != "x86_64", reason="the numbers of the calls differ")
+@needs_x86_64
 def test_queued_writes_and_syncs_are_followed(machine: Machine) -> None:
     machine.run(
         "queue(1, new('a'), b'x'); queue(1, new('b', b'', O_DSYNC), b'B')\n"
@@ -164,6 +165,7 @@ def test_queued_writes_and_syncs_are_followed(machine: Machine) -> None:
     assert not machine.supervisor.side_effect
 
 
+@pytest.mark.deep
 def test_a_refusal_is_a_side_effect_until_the_node_has_done_without(machine: Machine) -> None:
     machine.run("libc().syscall(425, 0, 0)")
     assert "refused it io_uring" in machine.supervisor.side_effect
@@ -172,6 +174,7 @@ def test_a_refusal_is_a_side_effect_until_the_node_has_done_without(machine: Mac
     assert not machine.supervisor.side_effect
 
 
+@pytest.mark.deep
 def test_a_static_program_and_its_children_are_followed(machine: Machine, tmp_path: Path) -> None:
     source = """
         #include <fcntl.h>
@@ -185,11 +188,8 @@ def test_a_static_program_and_its_children_are_followed(machine: Machine, tmp_pa
         }
     """
     build = ("cc", "-static", "-xc", "-", "-o", str(tmp_path / "static"))
-    if (
-        not shutil.which("cc")
-        or subprocess.run(build, input=source.encode(), check=False).returncode
-    ):
-        pytest.skip("there is no C compiler that can link statically")
+    require_program("cc")
+    subprocess.run(build, input=source.encode(), check=True)
     machine.execute(build[-1])
     machine.cut()
     assert machine.files()["a"] == b"AA"
@@ -239,6 +239,7 @@ def test_a_loss_takes_effect_only_if_it_reaches_all_that_the_node_wrote_while_it
     assert machine.cut().effect is effect
 
 
+@pytest.mark.deep
 def test_a_loss_that_misses_a_file_outside_names_the_remedy(machine: Machine) -> None:
     machine.run("new('a', b'x')")
     assert "Files(durable=" not in str(machine.cut())
@@ -252,6 +253,7 @@ def test_a_loss_that_reaches_nothing_names_the_files_that_the_globs_miss(tmp_pat
         assert "kept wal (not named by Files(durable=...))" in str(machine.cut())
 
 
+@pytest.mark.deep
 def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
     with machine_in(tmp_path, durable=("d/**", "meta")) as machine:
         machine.run("mkdir('../v'); symlink('../v', 'd'); new('meta', b'x'); new('../log', b'x')")
@@ -260,6 +262,7 @@ def test_named_files_behind_a_link_are_out_of_reach(tmp_path: Path) -> None:
         assert machine.cut().effect is False
 
 
+@pytest.mark.deep
 def test_a_torn_loss_may_leave_a_file_empty_that_was_being_replaced(machine: Machine) -> None:
     left = set()
     for seed in range(2):
@@ -277,6 +280,7 @@ def test_only_the_named_files_are_hit(tmp_path: Path) -> None:
         assert machine.files() == {"old": b"old", "a.log": b"", "a.conf": b"x", "server.log": b"x"}
 
 
+@pytest.mark.deep
 def test_the_cache_outlives_a_process_but_not_a_power_loss(machine: Machine) -> None:
     machine.run("new('a', b'x'); new('b', b'B'); new('c', b'C' * 2000)")
     machine.run("sync_name('b')")
@@ -289,6 +293,7 @@ def test_the_cache_outlives_a_process_but_not_a_power_loss(machine: Machine) -> 
     assert machine.files() == survivors
 
 
+@pytest.mark.deep
 def test_what_others_write_between_two_incarnations_is_durable(machine: Machine) -> None:
     machine.run("new('a', b'x')")
     for name in "ab":
@@ -330,6 +335,7 @@ def test_no_sync_returns_while_the_power_fails(machine: Machine) -> None:
     assert machine.files()["a"] == b"A"
 
 
+@pytest.mark.deep
 def test_a_sync_that_fails_makes_nothing_durable(tmp_path: Path) -> None:
     with machine_in(tmp_path, Answering(SyscallResult(errno.EIO), "fdatasync")) as machine:
         machine.run("assert libc().fdatasync(new('a', b'x')) == -1")
@@ -341,6 +347,7 @@ _A, _B, _HOLE = b"A" * 4096, b"B" * 4096, bytes(4096)
 _FAILS = "f = new('a', b'A' * 4096); assert libc().fsync(f) == -1"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("programs", "survivor"),
     [
@@ -382,6 +389,7 @@ def test_nothing_is_lost_if_a_process_hides_its_syncs(
     assert "does not let Hearsay see" in did.description
 
 
+@pytest.mark.deep
 def test_nothing_is_left_behind(tmp_path: Path) -> None:
     with machine_in(tmp_path, syncs_directories=True) as machine:
         machine.run("synced('a', b'A'); new('old')")
@@ -427,6 +435,7 @@ def test_unsynced_entries_are_undone_on_request(tmp_path: Path, pattern: str) ->
         assert machine.files() == survivors
 
 
+@pytest.mark.deep
 def test_a_file_that_comes_back_has_its_mode_and_entries_by_others_stay(tmp_path: Path) -> None:
     with machine_in(tmp_path, syncs_directories=True) as machine:
         machine.run("mkdir('d', 0o700); synced('d/a', b'A', 0o400); sync(); unlink('d/a')")

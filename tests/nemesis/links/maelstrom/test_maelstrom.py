@@ -60,6 +60,7 @@ async def call(system: LiveSystem, node: int, requested: Call) -> Outcome:
         await client.close()
 
 
+@pytest.mark.cpu_allowance(3)
 async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path: Path) -> None:
     async with cluster(tmp_path, "broadcast", program("broadcast.py")) as system:
         assert await call(system, 1, Add("k0", 1)) == Ok()
@@ -72,6 +73,7 @@ async def test_a_partition_keeps_messages_from_nodes_until_it_is_healed(tmp_path
         await wait_for(system, [1, 2], [1, 2], [1, 2])
 
 
+@pytest.mark.deep
 async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
     async with cluster(tmp_path, "counter", program("g_counter.py"), nodes=1) as system:
         assert await call(system, 0, Increment("k0", 3)) == Ok()
@@ -80,6 +82,7 @@ async def test_a_killed_node_is_greeted_again(tmp_path: Path) -> None:
         assert await call(system, 0, Read("k0")) == Ok(3), "nobody kills the service"
 
 
+@pytest.mark.deep
 async def test_the_banner_of_the_antithesis_sdk_is_no_bad_message(tmp_path: Path) -> None:
     script = f"{sys.executable} -c 'import antithesis.assertions'; exec {program('g_counter.py')}"
     async with cluster(tmp_path, "counter", shlex.join(("sh", "-c", script)), nodes=1) as system:
@@ -87,6 +90,7 @@ async def test_the_banner_of_the_antithesis_sdk_is_no_bad_message(tmp_path: Path
     assert "antithesis_sdk" in (tmp_path / "n0.1.assertions").read_text()
 
 
+@pytest.mark.deep
 async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
     same = running(program("g_counter.py"))
     for run in ("first", "second"):
@@ -96,6 +100,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
             assert await call(system, 0, Read("k0")) == Ok(3)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("does", "message"),
     [
@@ -121,6 +126,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.deep
 async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
     script = tmp_path / "node.py"
     script.write_text(WITHOUT_FIELDS, encoding="utf-8")

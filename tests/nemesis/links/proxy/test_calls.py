@@ -24,6 +24,7 @@ async def test_calls_of_every_size_pass_a_relay_that_does_nothing(size: int) -> 
             assert await server.request(request) == b"re: " + request
 
 
+@pytest.mark.deep
 async def test_many_calls_at_once_are_not_mixed_up_by_a_relay() -> None:
     async with callee() as server:
         await server.layer.impose([THERE], Lossy())
@@ -127,6 +128,7 @@ async def test_a_call_fails_with_the_status_that_was_requested() -> None:
         assert await server.request(b"y") == b"re: y"
 
 
+@pytest.mark.deep
 async def test_a_probability_meets_some_and_the_seed_says_which() -> None:
     async def outcomes() -> list[str]:
         async with callee() as server:

@@ -287,6 +287,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.deep
 async def test_when_the_harness_is_killed_nothing_of_its_faults_is_left(cluster: Cluster) -> None:
     port = cluster.servers["a"]._server
     assert port is not None

@@ -33,7 +33,7 @@ from hearsay.nemesis.links.conditions import (
 )
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Peer
-from tests.sampling import deep_after
+from tests.tiers import full_after
 
 THERE, BACK = Link("a", "b"), Link("b", "a")
 HOUR = Nanos(3_600 * SECOND)
@@ -145,8 +145,9 @@ async def connect(cluster: Cluster, nemesis: Nemesis) -> list[Stream]:
     return []
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("has_lines", [False, True])
-@pytest.mark.parametrize("seed", deep_after(2, range(30)))
+@pytest.mark.parametrize("seed", full_after(3, range(30)))
 async def test_streams(seed: int, *, has_lines: bool) -> None:
     rng, streams = random.Random(seed), list[Stream]()
     with LoopErrors():
@@ -198,7 +199,8 @@ class Echo:
         return True
 
 
-@pytest.mark.parametrize("seed", deep_after(1, range(10)))
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", full_after(2, range(10)))
 async def test_grpc_calls(seed: int) -> None:
     rng, may_repeat = random.Random(seed), seed % 2
     kinds = [kind for kind in RpcFaultKind if may_repeat or kind is not RpcFaultKind.DUPLICATE]

@@ -81,6 +81,7 @@ def feed(relay: GrpcRelay, data: bytes, cut: Callable[[int], int]) -> None:
         relay.receive(True, piece, 0.0)
 
 
+@pytest.mark.deep
 @given(st.data())
 def test_however_bytes_are_cut_the_same_goes_on(data: st.DataObject) -> None:
     whole, in_pieces = relay_of(), relay_of()

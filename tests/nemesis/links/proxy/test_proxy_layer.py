@@ -31,6 +31,7 @@ async def works(cluster: Cluster, source: str, target: str) -> None:
     await near.hears(b"pong")
 
 
+@pytest.mark.deep
 async def test_a_cut_stops_a_busy_stream_at_once(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     data = random.Random(1).randbytes(32 * MEBIBYTE)
@@ -149,6 +150,7 @@ async def test_a_refusal_does_not_cross_a_cut(cluster: Cluster) -> None:
     await near.is_reset()
 
 
+@pytest.mark.deep
 async def test_the_death_of_a_slow_reader_behind_a_cut_is_silent_to_its_sender(
     cluster: Cluster,
 ) -> None:
@@ -203,6 +205,7 @@ async def test_nothing_that_was_under_way_in_the_kernel_is_delivered_late(
     assert cluster.layer.counts(AB).bytes_dropped == 10
 
 
+@pytest.mark.deep
 async def test_cut_loses_buffered_bytes(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     far.transport.pause_reading()
@@ -313,6 +316,7 @@ async def test_a_cut_discards_what_a_delay_holds(cluster: Cluster) -> None:
     assert not far.received
 
 
+@pytest.mark.deep
 async def test_a_delay_bounds_what_is_held(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     await cluster.layer.impose([AB], Slow(HOUR))

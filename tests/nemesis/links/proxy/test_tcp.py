@@ -33,6 +33,7 @@ async def test_bytes_pass_both_ways_and_are_counted(cluster: Cluster) -> None:
     assert cluster.layer.counts(Link("b", "a")) == LinkCounts(bytes_passed=6)
 
 
+@pytest.mark.deep
 async def test_large_transfers_arrive_whole_in_both_directions(cluster: Cluster) -> None:
     near, far = await cluster.connect(CLIENTS, "c")
     there, back = (random.Random(s).randbytes(8 * MEBIBYTE) for s in (1, 2))
@@ -106,6 +107,7 @@ async def test_bytes_sent_before_the_target_answered_the_dial_are_not_lost(
     await far.until(lambda peer: peer.ended)
 
 
+@pytest.mark.deep
 async def test_a_slow_reader_slows_the_sender_and_loses_nothing(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     far.transport.pause_reading()
@@ -121,6 +123,7 @@ async def test_a_slow_reader_slows_the_sender_and_loses_nothing(cluster: Cluster
     assert proxy.held_bytes == 0
 
 
+@pytest.mark.deep
 async def test_hundreds_of_connections_do_not_mix(cluster: Cluster) -> None:
     pairs = [await cluster.connect("a", "b") for _ in range(300)]
     for number, (near, far) in enumerate(pairs):

@@ -21,9 +21,10 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
 )
-from hearsay.nemesis.links.switch.hosts import HostNetwork, hosts_unsupported_reason
+from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.system_under_test.hosts.host import on_host, run_in_host_loop
 from hearsay.system_under_test.hosts.isolation import call_in_namespaces
+from tests.skips import require_hosts
 
 pytestmark = pytest.mark.live
 
@@ -178,6 +179,5 @@ def test_on_real_hosts(steps: Callable[[Lan], Awaitable[None]]) -> None:
             async with asyncio.timeout(30):
                 await steps(Lan(opened))
 
-    if (reason := hosts_unsupported_reason()) is not None:
-        pytest.skip(reason)
+    require_hosts()
     call_in_namespaces(lambda _: run_in_host_loop(notify()))

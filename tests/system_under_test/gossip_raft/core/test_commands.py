@@ -158,6 +158,7 @@ def test_a_repeated_request_gets_its_first_answer_and_changes_nothing(
     assert (state_of(machine), machine.raw_entries(LogIndex(1), 100)) == before
 
 
+@pytest.mark.deep
 @given(commands)
 def test_every_command_is_rendered_on_one_line(command: Command) -> None:
     assert "\n" not in describe.command(command)

@@ -30,7 +30,6 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
 from tests.directed.checking import CheckedEnv
 from tests.directed.transcript import parse
-from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
 from tests.zoo.command import TRANSCRIPTS
 
@@ -268,7 +267,7 @@ def test_the_correct_rules_change_nothing_and_the_broken_ones_answer_otherwise()
 
 @pytest.mark.parametrize(
     ("name", "way"),
-    deep_after(10, tuple(broken_rules())),
+    tuple(broken_rules()),
     ids=lambda of: of if isinstance(of, str) else of.__name__,
 )
 def test_a_broken_rule_shows_in_a_transcript(name: str, way: Rule) -> None:

@@ -9,20 +9,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
+from tests.skips import require_mounts
 
 
 @contextmanager
 def small_file_system(directory: Path, mebibytes: int) -> Iterator[None]:
     """Mount a small file system at ``directory``; skip the test if that is not permitted."""
-    options = f"size={mebibytes}m"
-    mount = ["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(directory)]
-    if subprocess.run(mount, capture_output=True, check=False).returncode:
-        # Only root may mount. Without root, test_storage_faults still tests a full disk by
-        # replacing ``FileOps``; the skipped test only repeats that on a real file system.
-        pytest.skip("no permission to mount a file system")
+    require_mounts()
+    subprocess.run(["mount", "-t", "tmpfs", f"-osize={mebibytes}m", "tmpfs", directory], check=True)
     try:
         yield
     finally:

@@ -207,6 +207,7 @@ async def test_a_well_formed_envelope_of_a_peer_does_change_the_term(node: NodeI
     assert node.status.term >= 99 > before
 
 
+@pytest.mark.deep
 async def test_a_huge_message_is_refused_with_a_clear_status(node: NodeInProcess) -> None:
     before = state(node)
     huge = wire.Command(raw=wire.Raw(json="x" * (64 * 1024 * 1024)))
@@ -266,6 +267,7 @@ def test_decoding_any_bytes_gives_a_message_or_a_codec_error(data: st.DataObject
         Codec("test").decode(parse_request(method.request, raw))
 
 
+@pytest.mark.deep
 @settings(UNHURRIED)
 @given(st.data())
 def test_decoding_a_damaged_message_gives_a_message_or_a_codec_error(data: st.DataObject) -> None:
@@ -282,6 +284,7 @@ def test_decoding_a_damaged_message_gives_a_message_or_a_codec_error(data: st.Da
         codec.decode(parse_request(kind, bytes(raw[:cut]) + extra))
 
 
+@pytest.mark.deep
 @settings(UNHURRIED)
 @given(st.data())
 def test_unknown_fields_at_any_depth_are_refused(data: st.DataObject) -> None:
@@ -329,6 +332,7 @@ async def survives(messages: list[Message], source: str, peer: str | None) -> St
             return node.status
 
 
+@pytest.mark.deep
 @UNHURRIED
 @given(requests(*FROM_CLIENTS))
 def test_whatever_well_formed_clients_say_a_node_lives_on(received: list[Message]) -> None:
@@ -336,6 +340,7 @@ def test_whatever_well_formed_clients_say_a_node_lives_on(received: list[Message
     assert status.term < 10  # The node must ignore the term that a client's envelope claims.
 
 
+@pytest.mark.deep
 @UNHURRIED
 @given(requests(*FROM_PEERS))
 def test_whatever_well_formed_peers_say_a_node_lives_on(received: list[Message]) -> None:

@@ -101,6 +101,7 @@ async def test_only_a_snapshot_that_was_not_synced_is_lost_with_the_power(tmp_pa
         await after_power_loss("snapshot-not-synced")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("bug", "error"), [(None, NoAnswer), ("slow-means-unsent", NotConnected)])
 async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
     bug: str | None, error: type[Exception]
@@ -115,6 +116,7 @@ async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
         await connections.close()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("bug", "sessions"), [(None, 1), ("gateway-retries-as-new", 2)])
 async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
     tmp_path: Path, bug: str | None, sessions: int

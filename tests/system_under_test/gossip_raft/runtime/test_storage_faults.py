@@ -133,6 +133,7 @@ def test_compacted_entries_are_gone_and_the_rest_is_there(tmp_path: Path) -> Non
     assert unfinished(tmp_path) == []
 
 
+@pytest.mark.cpu_allowance(1)
 @pytest.mark.parametrize("power_loss", [False, True])
 def test_a_crash_at_any_file_operation_leaves_all_of_a_persist_or_nothing(
     tmp_path: Path, power_loss: bool
@@ -232,6 +233,7 @@ def test_a_sound_directory_is_not_rebuilt(tmp_path: Path) -> None:
     assert loaded(tmp_path, rebuild_as=5) == states()[-1]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("power_loss", [False, True])
 def test_a_crash_while_rebuilding_never_leaves_a_node_that_does_not_know(
     tmp_path: Path, power_loss: bool

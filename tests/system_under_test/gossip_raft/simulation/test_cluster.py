@@ -45,6 +45,7 @@ def voters(cluster: SimulatedCluster) -> set[NodeId]:
     return set(cluster.statuses()[leader].membership.voters)
 
 
+@pytest.mark.deep
 def test_a_removed_leader_and_a_removed_minority_come_back_as_voters() -> None:
     for fault in (RemoveNode(Leader()), RemoveNode(Minority())):
         cluster = cluster_of(5)
@@ -66,6 +67,7 @@ def test_leadership_is_handed_over() -> None:
     assert (done(cluster.leader()),) == handed.nodes != (before,)
 
 
+@pytest.mark.deep
 def test_healing_readmits_when_nobody_could_do_it_before() -> None:
     # The removed node is cut off and the leader is dead, so the node cannot be added again.
     cluster = cluster_of(3)
@@ -82,6 +84,7 @@ def test_healing_readmits_when_nobody_could_do_it_before() -> None:
     assert done(cluster.readmit(cluster.nodes)) == ""
 
 
+@pytest.mark.deep
 def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disks() -> None:
     cluster = cluster_of(3)
     leader = done(cluster.leader())
@@ -124,6 +127,7 @@ def test_node_that_lost_its_disk_votes_again_however_heartbeats_go(
     assert voters(cluster) == set(cluster.nodes)
 
 
+@pytest.mark.deep
 def test_whoever_pulls_from_the_leader_is_hit_by_that_role() -> None:
     cluster = cluster_of(5)
     leader = done(cluster.leader())
@@ -134,6 +138,7 @@ def test_whoever_pulls_from_the_leader_is_hit_by_that_role() -> None:
     assert break_with(cluster, Kill(ChainEnd())).detail == "chain end"
 
 
+@pytest.mark.deep
 def test_messages_for_a_paused_node_come_in_no_order_and_none_is_lost() -> None:
     orders = set()
     for seed in range(5):

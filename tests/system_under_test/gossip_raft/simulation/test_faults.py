@@ -124,6 +124,7 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     assert cluster.settles()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("fault", "after", "healed"),
     [
@@ -149,6 +150,7 @@ def test_a_clock_is_wrong_as_configured_and_then_goes_on(
     assert cluster.settles()
 
 
+@pytest.mark.deep
 def test_a_slow_disk_makes_writes_slow_and_several_add_up() -> None:
     cluster = Writing()
     first = cluster.broken_with(DiskSlow(All(), Nanos(50 * MS)))
@@ -186,6 +188,7 @@ def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
     assert cluster.settles()
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("fault", [RemoveNode(Follower()), ReplaceNode(Follower())], ids=str)
 def test_removed_node_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
     cluster = Writing(5)
@@ -197,6 +200,7 @@ def test_removed_node_is_no_member_until_it_is_readmitted(fault: Fault) -> None:
     assert node in cluster.statuses()[cluster.leading()].membership.voters
 
 
+@pytest.mark.deep
 def test_faults_of_all_kinds_at_once_are_all_healed() -> None:
     cluster = Writing(5)
     held: tuple[InjectedFault, ...] = ()

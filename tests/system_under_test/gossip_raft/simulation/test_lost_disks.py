@@ -51,6 +51,7 @@ def checked(cluster: WatchedCluster) -> Verdict:
     return check_traces(traces, budget=Budget())
 
 
+@pytest.mark.deep
 def test_a_majority_that_lost_a_disk_waits_for_whoever_holds_what_was_acknowledged() -> None:
     cluster = acknowledged_then_lost(Rules, unnoticed=False)
     assert isinstance(checked(cluster), Valid)

@@ -19,7 +19,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
-from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.watched import (
     ELECTION_MAX_MS,
     HEARTBEAT_MS,
@@ -36,7 +35,7 @@ def settled(nodes: int, seed: int = 1, **node: int | str | None) -> WatchedClust
     return cluster
 
 
-@pytest.mark.parametrize("nodes", deep_after(1, [3, 5]))
+@pytest.mark.parametrize("nodes", [3, 5])
 @pytest.mark.parametrize("one_way", [False, True])
 def test_a_cut_link_to_the_leader_causes_no_election_and_no_standstill(
     nodes: int, one_way: bool
@@ -64,7 +63,7 @@ def test_a_dead_leader_is_replaced_within_a_few_time_outs(nodes: int) -> None:
         assert cluster.leading() != dead, f"seed {seed}"
 
 
-@pytest.mark.parametrize("nodes", deep_after(2, [3, 5, 9]))
+@pytest.mark.parametrize("nodes", [3, 5, 9])
 @pytest.mark.parametrize("fanout", [1, 2, 4])
 def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
     nodes: int, fanout: int

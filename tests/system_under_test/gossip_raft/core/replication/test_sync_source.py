@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import structs
@@ -100,6 +101,7 @@ def maps(draw: st.DrawFn) -> Map:
     return map_
 
 
+@pytest.mark.cpu_allowance(1)
 @settings(max_examples=3 * settings().max_examples)
 @given(maps())
 def test_if_all_choose_at_once_no_circle_forms(drawn: Map) -> None:
@@ -108,6 +110,7 @@ def test_if_all_choose_at_once_no_circle_forms(drawn: Map) -> None:
     assert not drawn.has_cycle()
 
 
+@pytest.mark.deep
 @settings(max_examples=3 * settings().max_examples)
 @given(maps(), st.randoms(use_true_random=False))
 def test_if_one_chooses_after_the_other_no_circle_forms(drawn: Map, rng: random.Random) -> None:

@@ -192,6 +192,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.cpu_allowance(2)
 def test_killing_the_writer_loses_nothing_that_was_acknowledged(tmp_path: Path) -> None:
     with subprocess.Popen(
         [sys.executable, "-c", WRITER, str(tmp_path)], stdout=subprocess.PIPE, text=True

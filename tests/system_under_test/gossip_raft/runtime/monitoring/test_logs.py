@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put
@@ -34,6 +36,7 @@ async def test_the_log_reports_leadership_and_of_the_end(tmp_path: Path) -> None
     assert lines[-1]["reason"] == "shut down"
 
 
+@pytest.mark.deep
 async def test_a_damaged_log_is_reported_in_the_log_of_the_server(tmp_path: Path) -> None:
     data = tmp_path / "n0"
     async with node_in_process(data, peer=None) as node:
