@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import math
 import multiprocessing
 import os
@@ -155,6 +156,8 @@ class _Worker(Generic[Item, Result]):
         self._process = context.Process(
             target=_serve, args=(work, child_end, os.getpid()), daemon=True
         )
+        # Or the worker would collect our garbage, and crash in a finalizer that needs our threads.
+        gc.freeze()
         self._process.start()
         child_end.close()
 

@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
 
 from hearsay.base.errors import EnvironmentFailure, HearsayError
+from hearsay.base.garbage_collection import suspend_gc
 from hearsay.system_under_test.processes import linux
 from hearsay.system_under_test.processes.child import describe_exit
 from hearsay.system_under_test.processes.parent import die_with_parent
@@ -133,8 +134,10 @@ def handling_signals(handle: Callable[[int], object]) -> Iterator[None]:
 
 def _fork(main: Callable[[], int], caller: Connection) -> int:
     """Start a process that exits with the code ``main()``, or sends its error to ``caller``."""
-    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # Of threads.
-        child = os.fork()
+    # Ending ``suspend_gc`` freezes all objects, so the child never collects our garbage. It would
+    # crash in a finalizer that needs one of our threads, as those of gRPC do.
+    with suspend_gc(), warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+        child = os.fork()  # It warns of threads.
     if child:
         return child
     code = 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import select
 import signal
@@ -9,6 +10,7 @@ import socket
 import subprocess
 import sys
 import threading
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -16,7 +18,7 @@ import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.histories.errors import UnwritableHistory
-from hearsay.system_under_test.hosts.isolation import Notify, call_in_namespaces
+from hearsay.system_under_test.hosts.isolation import Notify, call_in_namespaces, is_isolated
 from hearsay.system_under_test.processes import tree
 from tests.processes import ROOT, TIMEOUT_S, eventually, python, wait_until_dead
 
@@ -158,3 +160,17 @@ with grpc.insecure_channel("127.0.0.1:1"), pytest.raises(ThreadsInChild, match="
 @pytest.mark.deep
 def test_library_that_starts_threads_in_the_child_is_named() -> None:
     python("-c", WITH_GRPC, GRPC_ENABLE_FORK_SUPPORT="1")
+
+
+def test_the_worker_finalizes_none_of_the_callers_garbage() -> None:
+    finalized: list[bool] = []
+
+    def collect(_: object) -> list[bool]:
+        gc.collect()
+        return finalized
+
+    cycle: set[object] = set()
+    cycle.add(cycle.clear)
+    weakref.finalize(cycle, lambda: finalized.append(is_isolated()))
+    del cycle
+    assert True not in call_in_namespaces(collect)
