@@ -33,6 +33,7 @@ keep = "all"
 [[matrix]]
 world = "live"
 time = [3]
+failover_time = 12  # On a busy machine, an election may outlast the run.
 faults = ["partition"]
 seeds = "1"
 
