@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import threading
+import weakref
 
 import pytest
 
@@ -79,3 +81,17 @@ def test_a_worker_may_have_workers() -> None:
         return sum(result for _, result in imap_unordered(abs, range(count), 2))
 
     assert dict(imap_unordered(total, (3, 4), 2)) == {3: 3, 4: 6}
+
+
+def test_a_worker_finalizes_none_of_our_garbage() -> None:
+    finalizers: list[int] = []
+
+    def collect(_: int) -> bool:
+        gc.collect()
+        return os.getpid() in finalizers
+
+    cycle: set[object] = set()
+    cycle.add(cycle.clear)
+    weakref.finalize(cycle, lambda: finalizers.append(os.getpid()))
+    del cycle
+    assert list(imap_unordered(collect, [0], jobs=2)) == [(0, False)]
