@@ -77,8 +77,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("hypothesis")
 
 
-def pytest_collection_finish() -> None:
-    """Make garbage collection rare, so that it does not keep scanning all modules and tests."""
+def pytest_collection_finish(session: pytest.Session) -> None:
+    if not session.config.option.markexpr:
+        # Compiling would take longer than the quick tests. No case should pay for this import.
+        from hearsay.base import jit  # noqa: PLC0415
+
+        jit.INTERPRETED_LINES_MAX = sys.maxsize
+    # Make garbage collection rare, so that it does not keep scanning all modules and tests.
     relax_gc()
 
 
@@ -87,15 +92,6 @@ def _thresholds(request: pytest.FixtureRequest) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         if side := request.config.getoption("--thresholds"):
             force_thresholds(side, patch)
-        yield
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _no_compiler_in_the_quick_tier(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Keep interpreting JIT functions, because compiling them takes longer than these tests."""
-    with pytest.MonkeyPatch.context() as patch:
-        if not request.config.option.markexpr:
-            patch.setattr("hearsay.base.jit.INTERPRETED_LINES_MAX", sys.maxsize)
         yield
 
 

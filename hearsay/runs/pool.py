@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import math
 import multiprocessing
 import os
@@ -156,8 +155,6 @@ class _Worker(Generic[Item, Result]):
         self._process = context.Process(
             target=_serve, args=(work, child_end, os.getpid()), daemon=True
         )
-        # Or the worker would collect our garbage, and crash in a finalizer that needs our threads.
-        gc.freeze()
         self._process.start()
         child_end.close()
 
@@ -211,7 +208,7 @@ def _serve(work: Callable[[Any], Any], connection: Connection, parent: int) -> N
     # session, all workers together would get no more than a single node.
     os.setsid()
     multiprocessing.current_process().daemon = False  # Or it could have no pool of its own.
-    relax_gc()
+    relax_gc()  # This also keeps us from finalizing the parent's garbage, which may crash.
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
